@@ -15,6 +15,8 @@ enum {
     /* A disk with less free space counts as full, so even an idle node reports it before a write fails. */
     DISK_FULL_BYTES = 1 * MIB,
     DISK_LOW_PERCENT = 5,
+    INODES_LOW_PERCENT = 25, /* A new replica creates its files only later. */
+    INODES_FULL = 8,         /* A replica needs several at once. */
 };
 
 static const struct {
@@ -64,8 +66,24 @@ static void check_free_space(const struct cluster *c, struct problem_list *list)
     }
 }
 
+/* The size of the data does not matter here, so the message has its own advice. */
+static void check_inodes(const struct cluster *c, struct problem_list *list)
+{
+    const struct env_inodes inodes = disk_reserve_inodes(c->options.reserve);
+    if (inodes.free >= inodes.total / 100 * INODES_LOW_PERCENT)
+        return;
+
+    problem_add(
+        list, inodes.free < INODES_FULL ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
+        "only %" PRIu64 " of %" PRIu64 " inodes are free on the disk, and each partition needs several: "
+        "add inodes, or delete unused topics and queues (`flotilla topic list`, `flotilla queue list`)",
+        inodes.free, inodes.total);
+}
+
 static void check_disk(const struct cluster *c, struct problem_list *list)
 {
+    check_inodes(c, list);
+
     struct problem *added = &list->items[list->count];
     check_free_space(c, list);
     if (added < &list->items[list->count] && c->options.describe_space != NULL)

@@ -12,6 +12,10 @@ enum problem_severity {
     SEVERITY_NOT_READY, /* The node cannot serve all of its replicas, so /readyz fails. */
 };
 
+#define SPACE_ADVICE                                                                                         \
+    "delete data: run the command in the message, consume a queue, or shorten retention of a topic that is " \
+    "not compacted."
+
 /* Each row is X(NAME, code, severity, advice). The codes are public: docs/reference/alerts.md lists them.
  * A command stands in backticks, and the test in tests/cluster/runbooks.txt runs it as printed. */
 #define PROBLEM_TABLE(X)                                                                                     \
@@ -46,8 +50,7 @@ enum problem_severity {
       "Run `flotilla cluster losses`. A disk snapshot or the backup may still have the records: see "        \
       "docs/how-to/repair-corruption.md. Otherwise run `flotilla cluster accept-loss --all`.")               \
     X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
-      "Enlarge the disk or shorten retention (flotilla topic alter). Do not delete files in the data "       \
-      "directory.")                                                                                          \
+      "Enlarge the disk, or " SPACE_ADVICE " Do not delete files in the data directory.")                    \
     X(DISK_SLOW, "disk_slow", UNHEALTHY,                                                                     \
       "Check the disk and what else uses it. The node gets its leaderships back when the disk is fast "      \
       "again.")                                                                                              \
@@ -116,7 +119,7 @@ enum problem_severity {
     X(MONITORING_INCOMPLETE, "monitoring_incomplete", WARNING, "Run `flotilla cluster limits`.")             \
     X(SHARE_REACHED, "share_reached", WARNING, "Run `flotilla cluster limits`.")                             \
     X(CORES_LIMITED, "cores_limited", WARNING, "Lower the setting cores on this node or on others.")         \
-    X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
+    X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk before it is full, or " SPACE_ADVICE)
 
 enum problem_kind {
 #define X(name, code, severity, advice) PROBLEM_##name,

@@ -405,6 +405,11 @@ int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usa
     return env->ops->disk_usage(env, path, usage);
 }
 
+struct env_inodes env_inodes(struct env *env, const char *path)
+{
+    return env->ops->inodes != NULL ? env->ops->inodes(env, path) : (struct env_inodes){0};
+}
+
 void env_process_usage(struct env *env, struct env_process_usage *usage)
 {
     *usage = (struct env_process_usage){0};

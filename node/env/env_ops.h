@@ -6,6 +6,7 @@
 
 #include "node/env/cores/socket.h"
 #include "node/env/env.h"
+#include "node/env/inodes.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/env/work/costly_job.h"
@@ -39,6 +40,7 @@ struct env_ops {
     int (*remove)(struct env *env, const char *path);
     int (*dir_remove)(struct env *env, const char *path);
     int (*disk_usage)(struct env *env, const char *path, struct env_disk_usage *usage);
+    struct env_inodes (*inodes)(struct env *env, const char *path);          /* May be NULL. */
     void (*process_usage)(struct env *env, struct env_process_usage *usage); /* May be NULL. */
 
     int (*connect)(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,

@@ -4,6 +4,7 @@
 #define ENV_ENV_POSIX_H
 
 #include "node/env/env.h"
+#include "node/env/inodes.h"
 
 int posix_file_open(struct env *env, const char *path, int flags, struct env_file **file);
 int posix_dir_create(struct env *env, const char *path);
@@ -19,6 +20,7 @@ uint32_t posix_usable_cpus(void);
 
 uint64_t posix_clock_ns(void); /* Reads CLOCK_MONOTONIC. */
 int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
+struct env_inodes posix_inodes(struct env *env, const char *path);
 void posix_process_usage(struct env *env, struct env_process_usage *usage);
 
 #endif

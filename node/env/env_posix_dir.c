@@ -89,3 +89,12 @@ int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *u
     usage->size_bytes = (uint64_t)(status.f_blocks - status.f_bfree) * status.f_frsize + usage->free_bytes;
     return 0;
 }
+
+struct env_inodes posix_inodes(struct env *env, const char *path)
+{
+    (void)env;
+    struct statvfs status;
+    if (statvfs(path, &status) != 0)
+        return (struct env_inodes){0};
+    return (struct env_inodes){status.f_favail, status.f_files};
+}

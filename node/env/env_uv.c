@@ -310,6 +310,7 @@ static const struct env_ops ops = {
     .remove = uv_remove,
     .dir_remove = uv_dir_remove,
     .disk_usage = posix_disk_usage,
+    .inodes = posix_inodes,
     .process_usage = posix_process_usage,
     .connect = uv_stream_connect,
     .listen = uv_listener_listen,

@@ -32,7 +32,7 @@ static const struct alert_rule rules[] = {
      "Check the node's disk and memory (smartctl, dmesg), and replace the disk if this recurs. The node's "
      "log names every case."},
     {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
-     "Enlarge the disk or shorten retention before it is full."},
+     "Enlarge the disk before it is full, or " SPACE_ADVICE},
     {"limit_near", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/limits.md",
      "Apply the remedy that the alert names. `flotilla cluster limits` shows the usage."},
     {"share_reached", ALERT_ON_LIMIT, WARNING, 0, 10000, "reference/shares.md",

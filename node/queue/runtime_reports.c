@@ -138,18 +138,23 @@ static bool needs_no_quotes(const char *name)
     return name[0] != '-' && name[strspn(name, plain)] == '\0';
 }
 
-/* Appends the command that deletes the user's data, completely or not at all. Returns true if it did. Both
- * commands ask for a confirmation. */
+/* Appends the command that deletes the user's data, completely or not at all. Returns true if it did. Each
+ * command asks for a confirmation. */
 static bool advise_deletion(const struct space_user *u, char *text, size_t size)
 {
     const size_t used = strlen(text);
     int length = 0;
 
-    if (u->topic != NULL && !u->topic->internal && topic_config_deletes(&u->topic->config) &&
-        needs_no_quotes(u->topic->name))
+    const bool is_topic = u->topic != NULL && !u->topic->internal && needs_no_quotes(u->topic->name);
+    if (is_topic && topic_config_deletes(&u->topic->config))
         length =
             snprintf(text + used, size - used,
                      " (to delete all its records: `flotilla topic trim %s --before end`)", u->topic->name);
+    else if (is_topic)
+        length =
+            snprintf(text + used, size - used,
+                     " (compacted, so retention frees nothing; to delete it: `flotilla topic delete %s`)",
+                     u->topic->name);
     else if (u->topic == NULL && u->queue != NULL && needs_no_quotes(u->queue->name) &&
              needs_no_quotes(u->queue->vhost))
         length = snprintf(text + used, size - used,

@@ -26,6 +26,7 @@ struct measurement {
     uint64_t reserve_bytes;   /* 0 if the disk could not be measured. */
     uint64_t available_bytes; /* The free space plus the size of the reserve file. */
     struct env_disk_usage disk;
+    struct env_inodes inodes;
 };
 
 struct disk_reserve {
@@ -92,6 +93,7 @@ static void measure(struct env_work *job)
     if (env_disk_usage(r->env, r->directory, &disk) != 0)
         return;
     r->next.disk = (struct env_disk_usage){min_u64(disk.free_bytes, disk.size_bytes), disk.size_bytes};
+    r->next.inodes = env_inodes(r->env, r->directory);
     r->next.reserve_bytes = min_u64(r->configured_bytes, disk.size_bytes / DISK_PART_MAX);
     r->next.available_bytes = disk.free_bytes + r->file_bytes;
     uint64_t size = r->file_bytes;
@@ -130,6 +132,8 @@ static void adopt_measurement(struct disk_reserve *r)
     s->reserve_bytes = r->next.reserve_bytes;
     s->free_bytes = r->next.disk.free_bytes;
     s->size_bytes = r->next.disk.size_bytes;
+    s->free_inodes = r->next.inodes.free;
+    s->total_inodes = r->next.inodes.total;
     bool is_low = disk_reserve_space(r) != DISK_SPACE_OK;
     if (is_low && !s->was_low)
         LOG(r->logger, LOG_ERROR, "disk full: only the reserve is left",
@@ -235,6 +239,12 @@ struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r)
         return (struct env_disk_usage){0};
     uint64_t size_bytes = r->state->size_bytes;
     return (struct env_disk_usage){min_u64(r->state->free_bytes, size_bytes), size_bytes};
+}
+
+struct env_inodes disk_reserve_inodes(const struct disk_reserve *r)
+{
+    return r != NULL ? (struct env_inodes){r->state->free_inodes, r->state->total_inodes}
+                     : (struct env_inodes){0};
 }
 
 uint64_t disk_reserve_left_bytes(const struct disk_reserve *r)

@@ -11,6 +11,7 @@
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
+#include "node/env/inodes.h"
 
 /* The values are sent in PeerPingResponse. */
 enum disk_space {
@@ -45,6 +46,7 @@ enum disk_space disk_reserve_space(const struct disk_reserve *r);
 uint64_t disk_reserve_left_bytes(const struct disk_reserve *r);
 /* Returns the last measurement, or zeros if it failed or `r` is NULL. */
 struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r);
+struct env_inodes disk_reserve_inodes(const struct disk_reserve *r); /* Returns like disk_reserve_usage. */
 uint64_t disk_reserve_bytes(const struct disk_reserve *r); /* Returns the size that applies to this disk. */
 /* Returns the number of bytes that one file may allocate ahead of its writes. */
 uint64_t disk_reserve_preallocation_max(const struct disk_reserve *r);

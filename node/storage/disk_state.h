@@ -14,6 +14,7 @@ struct disk_state {
     _Atomic int64_t full_at_bytes;  /* The value of `charged_bytes` at which no space is available. */
     _Atomic uint64_t reserve_bytes; /* 0 if the disk could not be measured. */
     _Atomic uint64_t free_bytes, size_bytes;
+    _Atomic uint64_t free_inodes, total_inodes;
     _Atomic bool was_low; /* The space was not DISK_SPACE_OK then. */
 };
 

@@ -38,9 +38,9 @@ def small_disk():
         yield r, disk
 
 
-def write_clicks(r, size):
+def write_clicks(r, size, *options):
     records = "".join(os.urandom(RECORD_BYTES // 2).hex() + "\n" for _ in range(size // RECORD_BYTES))
-    subprocess.run(["flotilla", "produce", "clicks"], input=records, env=r.environment, text=True, capture_output=True, check=True)
+    subprocess.run(["flotilla", "produce", "clicks", *options], input=records, env=r.environment, text=True, capture_output=True, check=True)
 
 
 def shorten_retention(r, code):
@@ -54,6 +54,15 @@ def test_disk_runs_low():
         while (excess := shutil.disk_usage(disk).free - LOW_BYTES) > 0:
             write_clicks(r, max(excess // 3, 2 * RECORD_BYTES))
         r.follow(r.expect("disk_low"), "flotilla topic trim clicks", confirm=True)
+
+
+def test_compacted_topic_fills_the_disk():
+    with small_disk() as (r, _):
+        r.local("kill", "3")
+        r.tool("topic", "alter", "clicks", "--config", "cleanup.policy=compact")
+        write_clicks(r, DISK_BYTES, "--key", "k")
+        r.local("restart", "3")
+        r.follow(r.expect("disk_full"), "flotilla topic delete clicks", confirm=True)
 
 
 def test_disk_fills_during_a_catch_up():

@@ -1,4 +1,5 @@
 /* Tests the problems that a node reports in CLUSTER_STATUS for each kind of fault. */
+#include "node/env/env_ops.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -121,6 +122,38 @@ static void test_nearly_full_disk_is_a_warning(void **state)
     assert_reports(victim, "disk_low (warning): only 2 of");
 }
 
+static uint64_t free_inodes;
+
+static struct env_inodes report_inodes(struct env *env, const char *path)
+{
+    (void)env, (void)path;
+    return (struct env_inodes){free_inodes, 1000};
+}
+
+static void test_lack_of_inodes_is_a_warning_and_then_an_error(void **state)
+{
+    static struct env_ops ops;
+    struct env *env = local_nodes_env(&cluster, victim);
+    const struct env_ops *real = env->ops;
+    (void)state;
+    ops = *real;
+    ops.inodes = report_inodes;
+    env->ops = &ops;
+
+    free_inodes = 250;
+    run_seconds(1);
+    assert_healthy();
+
+    free_inodes = 249;
+    run_seconds(1);
+    assert_reports(victim, "disk_low (warning): only 249 of 1000 inodes");
+
+    free_inodes = 0;
+    run_seconds(1);
+    assert_reports(victim, "disk_full: only 0 of 1000 inodes");
+    env->ops = real;
+}
+
 static void test_failed_sync_is_reported_with_the_partition(void **state)
 {
     (void)state;
@@ -218,6 +251,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_full_disk_is_reported_with_or_without_load_until_space_is_free),
         TEST(test_nearly_full_disk_is_a_warning),
+        TEST(test_lack_of_inodes_is_a_warning_and_then_an_error),
         TEST(test_failed_sync_is_reported_with_the_partition),
         TEST(test_hung_disk_is_reported_as_slow),
         TEST(test_stalled_append_is_reported_as_out_of_sync),
