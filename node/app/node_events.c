@@ -19,13 +19,14 @@
 #include "node/session/access.h"
 #include "node/session/session.h"
 #include "node/transaction/runtime.h"
+#include "proto/directory_advice.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
 
 void node_fail(struct node *n, int status, const char *message)
 {
-    char quoted[320];
+    char quoted[1024];
     if (n->failed)
         return;
     n->failed = true;
@@ -229,11 +230,9 @@ void node_on_cluster_started(void *data, int status, const char *message)
 
 void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size)
 {
-    snprintf(
-        message, message_size,
-        "node %u has been removed from the cluster and cannot return (%s). To use this machine again, delete "
-        "%.400s and start flotillad with --join",
-        n->config.node_id, evidence, n->config.data_dir);
+    snprintf(message, message_size,
+             "node %u has been removed from the cluster and cannot return (%s). " REJOIN_ADVICE,
+             n->config.node_id, evidence);
 }
 
 void node_on_expelled(void *data, int status, const char *reason)

@@ -9,6 +9,7 @@
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_doubt.h"
+#include "proto/directory_advice.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -177,8 +178,7 @@ static int discard_stopped_replicas(struct repair_run *r)
         snprintf(
             r->message, r->message_size,
             "the metadata replica is stopped, so no partition of this node fits the running cluster, and "
-            "nothing was changed: to discard them all, move %s away and start the node empty",
-            r->config->data_dir);
+            "nothing was changed. " SET_ASIDE_ADVICE("To give up this node's history"));
         return ERR_CLUSTER_MISMATCH;
     }
     int rv = repair_other_cores(r);

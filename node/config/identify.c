@@ -4,6 +4,7 @@
 #include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
 #include "proto/bytes.h"
+#include "proto/directory_advice.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -157,7 +158,7 @@ static int identify_from_directory(struct env *env, struct node_config *config, 
             message, message_size,
             "%.700s holds a cluster of its own, because this node has run without peers, and can't become "
             "part of another: to keep its topics, start the node without %s again, and let other nodes join "
-            "it; to join the other nodes without this data, choose an empty directory",
+            "it. " SET_ASIDE_ADVICE("To join the other nodes instead"),
             config->data_dir, setting);
         return ERR_CLUSTER_MISMATCH;
     }

@@ -9,6 +9,7 @@
  * no effect on the state of any peer. */
 #include "node/env/limit_usage.h"
 #include "node/rpc/internal.h"
+#include "proto/directory_advice.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -262,8 +263,7 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
     }
     if (peer_is_outdated(rpc, hello)) {
         snprintf(message, size,
-                 "node %u has run on newer data than this copy of its data directory: start it on the "
-                 "original, or on an empty directory if the original is lost",
+                 "node %u has run on newer data than this copy of its data directory. " OUTDATED_COPY_ADVICE,
                  host_of_node(hello->node_id));
         return ERR_NODE_MISMATCH;
     }
@@ -362,7 +362,7 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
 static int on_hello(struct inbound *in, const struct frame *frame)
 {
     struct rpc *rpc = in->rpc;
-    char message[256] = "";
+    char message[512] = "";
     const Flotilla__PeerHello *hello = rpc_unpack(rpc, &flotilla__peer_hello__descriptor, frame);
     if (hello == NULL)
         return ERR_PROTOCOL;

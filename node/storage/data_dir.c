@@ -5,6 +5,7 @@
 #include "node/env/thresholds.h"
 #include "node/storage/identity.h"
 #include "node/storage/journal/journal_format.h"
+#include "proto/directory_advice.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -194,12 +195,9 @@ static int data_dir_check_journal(const struct data_dir *d, const struct error_b
 
     if (data_dir_find_journal(d, &is_ours) != ERR_NOT_FOUND || !data_dir_has_replicas(d))
         return 0;
-    return set_error(
-        c, ERR_CORRUPT,
-        "%s is missing although there are replicas in %s: restore it, or, while all other nodes are "
-        "up and in sync, remove this node's data directory: the node then restarts empty and copies its data "
-        "from the others. For a cluster's only node, see docs/how-to/restore.md",
-        d->journal_path, d->path);
+    return set_error(c, ERR_CORRUPT,
+                     "%s is missing although there are replicas in %s: restore it if you can. " REFILL_ADVICE,
+                     d->journal_path, d->path);
 }
 
 static int data_dir_check_identity(const struct data_dir *d, const struct identity *found,
@@ -276,7 +274,7 @@ static int data_dir_check_version(const struct data_dir *d, const struct error_b
         return 0;
     return set_error(c, ERR_UNSUPPORTED_VERSION,
                      "%s and its copy are missing or corrupt, so the directory's feature level is unknown: "
-                     "restore the file from a backup, or choose an empty directory; nothing was changed",
+                     "restore the file from a backup if you can; nothing was changed. " REFILL_ADVICE,
                      path);
 }
 

@@ -124,10 +124,12 @@ static void print_text(const struct flotilla_recovery *recovery, bool acted)
                "Next, add nodes, as docs/how-to/lost-majority.md describes.\n",
                recovery->count, empty);
     else
-        printf("\nlogs without a majority: %zu, without a survivor: %zu; nothing was "
-               "changed\n" OFFSET_JUMP_NOTICE "\n"
-               "To give up everything that only the lost nodes have, repeat this with --accept-data-loss.\n",
-               recovery->count, empty);
+        printf(
+            "\nlogs without a majority: %zu, without a survivor: %zu; nothing was "
+            "changed\n" OFFSET_JUMP_NOTICE "\n"
+            "If a lost node's data directory still exists, keep it: `flotilla log dump --records` reads it.\n"
+            "To give up everything that only the lost nodes have, repeat this with --accept-data-loss.\n",
+            recovery->count, empty);
 }
 
 static int recover(const struct cli_command *self, int argc, char **argv)

@@ -2,6 +2,7 @@
 #include "client/cli/local/local_internal.h"
 
 #include "client/cli/init/cluster_files.h"
+#include "proto/directory_advice.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -237,8 +238,7 @@ bool local_load(struct local_cluster *c, const char *directory)
     json_error_t error;
     json_t *root = json_load_file(path, 0, &error);
     if (root == NULL) {
-        return local_fail(c, "%s is corrupt (%s); remove %s and start a new cluster", path, error.text,
-                          c->directory);
+        return local_fail(c, "%s is corrupt (%s). " SET_ASIDE_ADVICE("For a new cluster"), path, error.text);
     }
     json_t *nodes = json_object_get(root, "nodes");
     const char *id = json_string_value(json_object_get(root, "cluster_id"));
@@ -257,7 +257,7 @@ bool local_load(struct local_cluster *c, const char *directory)
     json_decref(root);
     if (!ok || c->cores < 1 || c->founders < 1 || c->founders > c->count ||
         c->founders > LOCAL_FOUNDERS_MAX) {
-        return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
+        return local_fail(c, "%s is corrupt. " SET_ASIDE_ADVICE("For a new cluster"), path);
     }
     local_find_retired(c);
     return true;
@@ -342,7 +342,7 @@ bool local_change_cores(struct local_cluster *c, unsigned cores)
         return local_fail(
             c,
             "the ports of the cluster in %s leave space for %u core%s. For more, run `flotilla local "
-            "destroy`, and start a new cluster with --cores",
+            "destroy`, which deletes its records, and start a new cluster with --cores",
             c->directory, c->cores_max, c->cores_max > 1 ? "s" : "");
     }
     c->cores = cores;

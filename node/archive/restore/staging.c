@@ -5,6 +5,7 @@
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/text_file.h"
+#include "proto/directory_advice.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -184,8 +185,8 @@ int staging_open(struct env *env, const char *data_dir, struct rpc_restore order
     int status = read_state(env, p.staging, "state", state);
     if (status == ERR_CORRUPT) {
         snprintf(message, message_size,
-                 "%s/state is corrupt, so the node cannot tell how far its restore is: while the other nodes "
-                 "are up, remove this node's data directory and start it again",
+                 "%s/state is corrupt, so the node cannot tell how far its restore is. " SET_ASIDE_ADVICE(
+                     "To continue while the other nodes are up"),
                  p.staging);
         return status;
     }

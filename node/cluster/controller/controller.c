@@ -308,7 +308,7 @@ static void serve_register(struct controller_request *r)
                                !peers_is_unregistered_founder(r->cluster, body->node->id))) {
         (void)controller_reject(
             r, ERR_NOT_FOUND,
-            "the node is not a node of this cluster: start it with --join and an empty data directory");
+            "the node is not a node of this cluster: see docs/how-to/nodes.md to add its machine");
         controller_respond(r);
         return;
     }

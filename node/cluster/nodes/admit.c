@@ -215,13 +215,13 @@ static bool serve_known_node(struct controller_request *r, const struct matches 
     if (join->node_id != 0 && join->node_id != node->id) {
         (void)controller_reject(r, ERR_CONFLICT,
                                 "this data directory has begun to join as node %" PRIu32
-                                ": use that id, or an empty directory",
+                                ": use that id, or another data-dir",
                                 node->id);
     } else if (join->replaces != 0 && join->replaces != node->replaces && join->replaces != node->id) {
         (void)controller_reject(r, ERR_CONFLICT,
                                 "node %" PRIu32
                                 " is a member already, and only a new node can replace another: "
-                                "omit replaces, or use a new id and an empty directory",
+                                "omit replaces, or use a new id and another data-dir",
                                 node->id);
     } else if (is_retry(r->cluster, join, node)) {
         r->reply.joined_node_id = node->id;

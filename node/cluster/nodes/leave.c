@@ -153,7 +153,7 @@ static bool check_decommission(struct controller_request *r, const Flotilla__Dec
         if (plan->cancel && r->reply.error == 0)
             (void)controller_reject(
                 r, ERR_NODE_RETIRED,
-                "node %" PRIu32 " has already left; its machine can join again with an empty data directory",
+                "node %" PRIu32 " has already left, and its id is never used again; see docs/how-to/nodes.md",
                 plan->node_id);
         return false;
     }

@@ -2,6 +2,7 @@
 #include "node/cluster/internal.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/siblings.h"
+#include "proto/directory_advice.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -332,7 +333,7 @@ int peers_check_founders(struct cluster *c)
         c, ERR_CLUSTER_MISMATCH,
         "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added with "
         "--join. To keep its topics (known: %zu), restore the previous peers setting, or remove it if this "
-        "node ran alone; to join another cluster without them, give this node an empty data directory",
+        "node ran alone. " SET_ASIDE_ADVICE("To join another cluster"),
         voters.count > 1 ? "s" : "", node_set_format(&voters, ids), topics);
 }
 

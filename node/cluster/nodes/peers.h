@@ -57,7 +57,7 @@ struct peer_tracking {
     struct env_timer backoff; /* Delays the next save after a failed one. */
     bool is_backing_off;
     int expulsion; /* The status for cluster_options.expelled, or 0. */
-    char expulsion_reason[256];
+    char expulsion_reason[512];
     bool has_reported_expulsion;
 };
 

@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal_internal.h"
+#include "proto/directory_advice.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -389,9 +390,7 @@ static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], char *me
     }
     snprintf(
         message, message_size,
-        "%s %s, and %s %s: votes and terms would be lost. Restore one of them, or, while all other nodes "
-        "are up and in sync, remove this node's data directory: the node then restarts empty and copies its "
-        "data from the others. For a cluster's only node, see docs/how-to/restore.md",
+        "%s %s, and %s %s: votes and terms would be lost. Restore one of them if you can. " REFILL_ADVICE,
         scan[0].copy->path, scan[0].problem, scan[1].copy->path, scan[1].problem);
     return scan[scan[0].status == ERR_NOT_FOUND].status;
 }
