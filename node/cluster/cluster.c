@@ -41,6 +41,7 @@ static void run_steps(struct env_task *task)
         departures_step(c);
         metadata_copy_step(c);
         loss_report_step(c);
+        replica_losses_step(c);
         role_step(c);
         queue_changes_step(c);
         routing_lease_step(c);

@@ -114,6 +114,11 @@ struct pending_losses {
     struct env_timer timer;
 };
 
+struct replica_losses {
+    struct env_timer timer;
+    bool has_reported_metadata; /* The controller has recorded that this metadata replica is contradicted. */
+};
+
 struct transfer_all {
     bool is_active;
     uint64_t deadline_ns;
@@ -333,6 +338,7 @@ struct cluster {
     struct reconciler reconciler;
     struct loss_report loss_report;
     struct pending_losses pending_losses;
+    struct replica_losses replica_losses;
     struct role_state role;
     struct replica_mover mover;
     struct known_leadership leadership;
@@ -368,7 +374,7 @@ struct cluster {
     struct env_task step_task;
     struct cluster_metrics *metrics;
     int start_status;
-    char start_message[512];
+    char start_message[768];
     void (*started)(void *data, int status, const char *message);
     bool close_clean;
     void (*closed)(void *data);
@@ -432,6 +438,8 @@ bool loss_report_is_due(const struct cluster *c);
 /* These two are defined in recovery/known_losses.c. */
 void known_losses_check(const struct cluster *c, struct problem_list *list);
 void known_losses_close(struct cluster *c);
+/* Schedules a check for contradicted replicas, and for partitions that only removed nodes have. */
+void replica_losses_step(struct cluster *c);
 /* Queues the replica again if it has waited for the record of its loss. */
 void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id);
 /* Calls queues_changed, and then the two step functions below. */

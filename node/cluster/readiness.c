@@ -93,16 +93,19 @@ bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t pee
            raft_group_awaits_bootstrap(c->metadata_log.group, peers, peers_size);
 }
 
+#define FORK_HINT ". Keeping one history discards what only the other has: see `flotilla cluster losses`"
+
 /* Reports replicas whose committed entries conflict with a leader's. Returns true if there are any. */
 static bool check_contradictions(const struct cluster *c, struct problem_list *list)
 {
     unsigned contradicted = readiness_contradicted(c);
     if (cluster_replica_is_contradicted(c, METADATA_GROUP_ID)) {
         problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
-                    "the metadata replica is stopped: a leader contradicts its committed entries");
+                    "the metadata replica is stopped: a leader contradicts its committed entries" FORK_HINT);
     } else if (contradicted > 0) {
         problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
-                    "%u replicas are stopped: a leader contradicts their committed records", contradicted);
+                    "%u replicas are stopped: a leader contradicts their committed records" FORK_HINT,
+                    contradicted);
     }
     return contradicted > 0;
 }

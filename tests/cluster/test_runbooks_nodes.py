@@ -8,7 +8,7 @@ import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import BUILD, QUEUE, TOPIC, guide_in, rehearsal, wait_until, wrapper
+from runbook import BUILD, QUEUE, TOPIC, command_in, guide_in, rehearsal, wait_until, wrapper
 from test_http_api import run_cases
 
 
@@ -73,8 +73,14 @@ def test_machine_is_deleted():
 def test_machine_with_the_only_replica_is_deleted():
     with rehearsal() as r:
         r.tool("topic", "create", "scratch", "--assignment", "3")
+        r.tool("produce", "scratch", "only copy")
         r.local("kill", "3")
         remove_dead_node(r)
+
+        r.expect("data_loss", "scratch/0", "data directory of the removed node 3")
+        dump = command_in(r.shell("flotilla cluster losses 1"), "flotilla log dump")
+        assert "only copy" in r.shell(f"cd {r.directory}/node-3/data && {dump}")
+
         assert "scratch/0" in recover(r, r.expect("majority_lost"))
         r.expect("replica_missing", "add a node")
         r.local("add")
@@ -218,6 +224,13 @@ def test_two_machines_return_to_snapshots():
         r.tool("queue", "send", QUEUE, "other history")
         r.restart(3, check=False)
         guide = guide_in(r.expect("replica_contradicted", "Keep this node's files"))
+
+        # If node 3 wins an election, it contradicts the other two, and no controller is left to record the fork.
+        losses = f"flotilla cluster losses --timeout 2s --bootstrap 127.0.0.1:{r.ports(1)['client_port']}"
+        listing = wait_until(lambda: re.search("has forked|cannot tell|cannot confirm", r.shell(losses, check=False)), "the fork is hidden")
+        if listing[0] == "has forked":
+            cost = r.shell(f"{losses} 1")
+            assert "only node 3 has" in cost and "history of node 3 discards" in cost, cost
 
         assert "Give all other nodes empty data directories" in guide
         r.local("stop")

@@ -85,6 +85,20 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
         return text;
     }
 
+    if (loss->kind == LOSS_FORK) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " has forked: node %" PRIu32 " and the leader have different acknowledged entries",
+                 host_of_node(loss->node_id));
+        return text;
+    }
+    if (loss->kind == LOSS_REMOVED_REPLICA) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " has lost all its records: its last replica is in the data directory of the removed node "
+                 "%" PRIu32,
+                 host_of_node((uint32_t)loss->occurrence));
+        return text;
+    }
+
     char extent[80] = "entries without records";
     uint32_t host_id = host_of_node(loss->node_id);
     if (loss->kind == LOSS_EMPTY_REPLICA)
@@ -231,6 +245,7 @@ void known_losses_close(struct cluster *c)
 {
     struct pending_losses *p = &c->pending_losses;
     env_timer_stop(c->env, &p->timer);
+    env_timer_stop(c->env, &c->replica_losses.timer);
     while (p->count > 0)
         definition_free(p->reports[--p->count]);
     free(p->reports);

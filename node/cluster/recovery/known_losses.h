@@ -38,6 +38,9 @@ enum loss_kind {
     LOSS_ARCHIVE = 8,  /* The archive has disappeared with the only copy of the remote records. */
     /* This one concerns a partition again. */
     LOSS_REMOTE = 9, /* Objects of remote storage are corrupt or missing, and cannot be written again. */
+    /* Every voter of the partition is on a removed node. `occurrence` is the node id of the first. */
+    LOSS_REMOVED_REPLICA = 10,
+    LOSS_FORK = 11, /* A leader contradicts the committed entries of a partition or of the metadata. */
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };

@@ -18,6 +18,8 @@ static const char *const kinds[LOSS_KINDS] = {[LOSS_HOLE] = "hole",
                                               [LOSS_TAIL] = "tail",
                                               [LOSS_EMPTY_REPLICA] = "empty_replica",
                                               [LOSS_UNCERTAIN_TAIL] = "uncertain_tail",
+                                              [LOSS_REMOVED_REPLICA] = "removed_replica",
+                                              [LOSS_FORK] = "fork",
                                               [LOSS_ROLLBACK] = "rollback",
                                               [LOSS_RECOVERY] = "recovery",
                                               [LOSS_RESTORE] = "restore",
@@ -94,6 +96,20 @@ static void add_rollback_extent(json_t *cost, const Flotilla__KnownLoss *loss, c
     if (loss->end_index > 0)
         add_sentence(cost, "The number of records that only the backup has is at most %" PRIu64 ".",
                      loss->end_index - 1);
+}
+
+static void add_fork_extent(json_t *cost, const Flotilla__KnownLoss *loss)
+{
+    uint32_t host_id = host_of_node(loss->node_id);
+    add_sentence(cost,
+                 "There are two histories, and both may have acknowledged records. They cannot be merged.");
+    add_sentence(cost, "Keeping the leader's history discards the records%s that only node %" PRIu32 " has.",
+                 loss->raft_group_id == METADATA_GROUP_ID ? ", topics, queues and users" : "", host_id);
+    add_sentence(cost,
+                 "Keeping the history of node %" PRIu32 " discards everything that the other nodes have "
+                 "acknowledged since the fork, in all logs, and their partitions with a single replica.",
+                 host_id);
+    add_sentence(cost, "Accepting the loss chooses neither history, and changes no file.");
 }
 
 static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
@@ -240,8 +256,30 @@ static json_t *way_back_from_rollback(const struct service *s, const Flotilla__K
     return text_of(text);
 }
 
-static const char *way_back(const Flotilla__KnownLoss *loss)
+/* The replica's own folder is not enough, because its latest records can be in the write-ahead log. */
+static json_t *way_back_from_removal(const Flotilla__KnownLoss *loss)
 {
+    char text[LOSS_SUMMARY_SIZE];
+    snprintf(text, sizeof text,
+             "Node %" PRIu32
+             " cannot return, but keep its former data directory. In that directory, `flotilla log "
+             "dump --records .` prints the records, under group %" PRIu64
+             ". If you have a backup, `flotilla restore` "
+             "can copy them to a new topic or queue. The partition has no leader until `flotilla cluster "
+             "recover` restarts it empty, which also accepts this loss.",
+             host_of_node((uint32_t)loss->occurrence), loss->raft_group_id);
+    return json_string(text);
+}
+
+static const char *fixed_way_back(const Flotilla__KnownLoss *loss)
+{
+    if (loss->kind == LOSS_FORK)
+        return "Stop all nodes gracefully, and copy every data directory before you choose a history. "
+               "`flotilla log "
+               "dump "
+               "--records` then reads the discarded records from the copies. docs/how-to/lost-majority.md "
+               "has "
+               "the steps for either choice.";
     if (loss->kind == LOSS_UNCERTAIN_TAIL)
         return "Check what the producers sent last before the crash, and send again what is missing.";
     if (loss->kind == LOSS_ARCHIVE && loss->state == LOSS_OPEN)
@@ -272,6 +310,15 @@ static const char *way_back(const Flotilla__KnownLoss *loss)
            "backup, `flotilla restore` can copy the records to a new topic or queue.";
 }
 
+static json_t *way_back(const struct service *s, const Flotilla__KnownLoss *loss)
+{
+    if (loss->kind == LOSS_ROLLBACK)
+        return way_back_from_rollback(s, loss);
+    if (loss->kind == LOSS_REMOVED_REPLICA)
+        return way_back_from_removal(loss);
+    return json_string(fixed_way_back(loss));
+}
+
 static json_t *describe(const struct service *s, const json_t *transactions, const Flotilla__KnownLoss *loss)
 {
     const struct metadata *m = view_metadata(s);
@@ -282,8 +329,7 @@ static json_t *describe(const struct service *s, const json_t *transactions, con
         (json_int_t)loss->revision, "state", states[loss->state], "kind", kinds[loss->kind], "time_ms",
         (json_int_t)loss->time_ms, "node", (json_int_t)host_of_node(loss->node_id), "first_offset",
         (json_int_t)loss->first_offset, "effects", names, "transactions", "final", loss->is_final, "summary",
-        text_of(known_loss_summary(m, loss, summary)), "cost", cost, "way_back",
-        loss->kind == LOSS_ROLLBACK ? way_back_from_rollback(s, loss) : json_string(way_back(loss)));
+        text_of(known_loss_summary(m, loss, summary)), "cost", cost, "way_back", way_back(s, loss));
     add_place(item, m, loss->raft_group_id);
     set_if_known(item, "first_index", (int64_t)loss->first_index);
     if (loss->kind != LOSS_ROLLBACK)
@@ -296,7 +342,10 @@ static json_t *describe(const struct service *s, const json_t *transactions, con
     set_if_known(item, "accepted_ms", loss->accepted_ms);
     if (loss->state != LOSS_OPEN)
         json_object_set_new(item, "accepted_by", text_of(loss->accepted_by));
-    add_extent(cost, loss);
+    if (loss->kind == LOSS_FORK)
+        add_fork_extent(cost, loss);
+    else
+        add_extent(cost, loss);
     for (size_t i = 0; i < sizeof effects / sizeof effects[0]; i++) {
         if ((loss->effects & effects[i].bit) != 0) {
             json_array_append_new(names, json_string(effects[i].name));
@@ -340,7 +389,9 @@ int losses_list(const struct session *session, const json_t *transactions, int64
         for (size_t i = 0; i < count; i++)
             if (losses[i]->state == state && ++*total > skip && *total <= skip + limit)
                 json_array_append_new(items, describe(session->service, transactions, losses[i]));
-    return 0;
+
+    bool may_lack_reports = view_has_failed(session->service) || view_controller(session->service) == 0;
+    return may_lack_reports && known_losses_open(m, NULL) == 0 ? ERR_LEADER_NOT_AVAILABLE : 0;
 }
 
 int losses_describe(const struct session *session, const json_t *transactions, uint64_t id, json_t **item)

@@ -16,7 +16,8 @@ void losses_name_producers(const struct session *session, uint64_t id, char text
 /* A partition knows only producer ids. These two take the transactional ids from `transactions`, which is
  * NULL or has items of the operation listTransactions. */
 
-/* Appends one page to the array `items`, with the open losses first. Returns 0 or a denial. */
+/* Appends one page to the array `items`, with the open losses first. Returns 0, a denial, or
+ * ERR_LEADER_NOT_AVAILABLE if no loss is open while this node's table cannot receive one. */
 int losses_list(const struct session *session, const json_t *transactions, int64_t skip, int64_t limit,
                 json_t *items, int64_t *total);
 /* Stores a new object in `item`. Returns 0, a denial or ERR_NOT_FOUND. */

@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/known_losses.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -314,6 +315,16 @@ static void roll_back_majority(void)
     start_majority();
 }
 
+/* Returns the Raft group of the only open loss in the majority's table, which must be the survivor's fork. */
+static uint64_t recorded_fork(void)
+{
+    const Flotilla__KnownLoss *loss;
+    assert_int_equal(known_losses_open(cluster_metadata(cluster.nodes[0]->cluster), &loss), 1);
+    assert_int_equal(loss->kind, LOSS_FORK);
+    assert_int_equal(loss->node_id, SURVIVOR + 1);
+    return loss->raft_group_id;
+}
+
 /* Rolls back two nodes, so the survivor's committed entries conflict with the new leader's. Only the
  * partition conflicts, because the metadata does not change after the backup. */
 static void contradict_partition(unsigned other_batches)
@@ -329,6 +340,7 @@ static void contradict_partition(unsigned other_batches)
     run_for(10000);
     await_reason(SURVIVOR, "1 replicas are stopped");
     assert_int_equal(readiness_contradicted(cluster.nodes[SURVIVOR]->cluster), 1);
+    assert_int_not_equal(recorded_fork(), METADATA_GROUP_ID);
 }
 
 static void test_replica_stays_stopped_across_restart_after_its_peers_roll_back(void **state)
@@ -393,6 +405,8 @@ static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
     create(0, "other", 6, 2, other);
     start(SURVIVOR);
     await_reason(SURVIVOR, "the metadata replica is stopped");
+    run_for(3000);
+    assert_int_equal(recorded_fork(), METADATA_GROUP_ID);
     recover_from_survivor();
     assert_records("single", single, partition, "single");
 }

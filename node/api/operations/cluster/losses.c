@@ -16,7 +16,8 @@ static const struct field loss_fields[] = {
     INTEGER("revision", REQUIRED, "It increases whenever the extent or the cost changes."),
     STRING("state", REQUIRED, "open, accepted, or done once the replicas have carried the loss out."),
     STRING("kind", REQUIRED,
-           "hole, tail, uncertain_tail, empty_replica, remote, archive, rollback, recovery or restore. Later "
+           "hole, tail, uncertain_tail, empty_replica, removed_replica, fork, remote, archive, rollback, "
+           "recovery or restore. Later "
            "versions may add kinds."),
     INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "When the loss was found."),
     INTEGER("node", REQUIRED, "The node that reported it."),
@@ -49,7 +50,10 @@ static void respond_with_list(struct api_call *call, const json_t *transactions)
 {
     struct api_page page = api_page_start(call);
     int status = losses_list(call->session, transactions, page.skip, page.limit, page.items, &page.total);
-    api_finish_page(call, &page, status, NULL);
+    const char *unknown =
+        "this node cannot tell whether there is a loss, because its metadata is stopped or there is no "
+        "controller; keep every data directory, and see `flotilla cluster status`";
+    api_finish_page(call, &page, status, status == ERR_LEADER_NOT_AVAILABLE ? unknown : NULL);
 }
 
 static void respond_with_loss(struct api_call *call, const json_t *transactions)
