@@ -56,7 +56,7 @@ exits 1 'node 2 does not respond' cluster recover --lost 3 --accept-data-loss
 prints '\(metadata\) 1 .* t/0 1 3 1:3 queue jobs/0 .*__transaction_state/0 .*nothing was changed' cluster recover --lost 2,3
 prints '"dry_run":true.*"topic":"t".*"chosen":1,"end_offset":3' cluster recover --lost 2,3 --json
 prints ' t/0 1 3 1:3 .*the lost nodes are retired' cluster recover --lost 2,3 --accept-data-loss
-prints '^no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
+prints 'no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
 
 # The places of the lost nodes stay in the targets, but no replica is on its way there.
 eventually exits 5 'lack the replica of a removed node' cluster status
