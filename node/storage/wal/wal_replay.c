@@ -211,6 +211,11 @@ static int sync_replicas(struct wal_replay *r)
 {
     char groups[FORMAT_PATH_MAX];
 
+    /* The disk then writes all segments concurrently, instead of one for each sync. */
+    for (size_t i = 0; i < r->replica_count; i++)
+        if (r->replicas[i].file != NULL)
+            env_file_start_writeback(r->replicas[i].file, 0, ENV_TO_THE_END);
+
     for (size_t i = 0; i < r->replica_count; i++) {
         int status = r->replicas[i].file != NULL ? sync_replica(r, &r->replicas[i]) : 0;
         if (status != 0)
