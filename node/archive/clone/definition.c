@@ -308,8 +308,13 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
                     const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
                     Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
 {
-    struct clone_definition d = {archived,         cluster_metadata(o->cluster), catalog, query, arena, job,
-                                 o->bucket != NULL};
+    struct clone_definition d = {.archived = archived,
+                                 .current = cluster_metadata(o->cluster),
+                                 .catalog = catalog,
+                                 .query = query,
+                                 .arena = arena,
+                                 .job = job,
+                                 .has_archive = o->bucket != NULL};
     const struct queue_meta *queue =
         query->vhost != NULL ? metadata_queue(archived, query->vhost, query->source) : NULL;
     const struct topic_meta *topic = queue != NULL ? metadata_topic_by_id(archived, queue->topic_id)
