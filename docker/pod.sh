@@ -18,8 +18,8 @@ if [ "${1:-}" = --at-next-start ]; then
         echo "flotilla-pod: at the next start, offsets can jump to about 15 digits; see docs/how-to/restore.md, and the setting" \
             "unsafe-offset-jump for a smaller jump. To cancel, delete $repair"
         ;;&
-    --force-recover | --discard-stopped-replicas | --drop-doubtful-writes | --drop-doubtful-writes=yes) echo "$2" >"$repair" && exit ;;
-    *) echo "usage: flotilla-pod --at-next-start --force-recover|--discard-stopped-replicas|--drop-doubtful-writes[=yes]" >&2 && exit 2 ;;
+    --force-recover | --accept-former-directory | --discard-stopped-replicas | --drop-doubtful-writes | --drop-doubtful-writes=yes) echo "$2" >"$repair" && exit ;;
+    *) echo "usage: flotilla-pod --at-next-start --force-recover|--accept-former-directory|--discard-stopped-replicas|--drop-doubtful-writes[=yes]" >&2 && exit 2 ;;
     esac
 fi
 

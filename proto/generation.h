@@ -1,4 +1,4 @@
-/* The generation of a data directory, with which peers recognize an outdated copy of it
+/* The generation of a data directory, with which peers recognize an outdated copy or a former directory
  * (docs/decisions/0028-the-last-copy-is-kept.md). */
 #ifndef PROTO_GENERATION_H
 #define PROTO_GENERATION_H
@@ -16,6 +16,21 @@ struct generation {
 static inline bool generation_precedes(struct generation a, struct generation b)
 {
     return a.directory_id == b.directory_id && a.count < b.count;
+}
+
+enum { GENERATION_BIRTH_SHIFT = 30 };
+
+/* Returns the count at which a directory begins that gets its id at this index of the metadata log. */
+static inline uint64_t generation_first_count(uint64_t metadata_index)
+{
+    return metadata_index << GENERATION_BIRTH_SHIFT;
+}
+
+/* Returns true if `b` is another directory of the same node, which got its id later than `a`. */
+static inline bool generation_is_superseded(struct generation a, struct generation b)
+{
+    return a.directory_id != 0 && a.directory_id != b.directory_id &&
+           a.count >> GENERATION_BIRTH_SHIFT < b.count >> GENERATION_BIRTH_SHIFT;
 }
 
 #endif

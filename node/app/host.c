@@ -215,11 +215,20 @@ static void on_node_stopped(void *data)
     report(core, &core->report, on_stopped_report);
 }
 
+static void on_node_restarts(void *data, bool has_ended)
+{
+    const struct core *core = data;
+    const struct host *h = core->host;
+    if (h->callbacks->node_restarts != NULL)
+        h->callbacks->node_restarts(h->data, core->index, has_ended);
+}
+
 static void adopt_node(struct core *core, struct node *n)
 {
     const struct host *h = core->host;
     core->node = n;
     node_on_fatal(n, on_node_fatal, core);
+    n->restarts = on_node_restarts;
     if (h->callbacks->node_started != NULL)
         h->callbacks->node_started(h->data, core->index, n);
 }

@@ -24,6 +24,8 @@ struct host_callbacks {
     void (*node_started)(void *data, uint32_t core, struct node *n);
     void (*node_stopping)(void *data, uint32_t core, struct node *n);
     void (*node_stopped)(void *data, uint32_t core);
+    /* [core] Called before and after a core restarts its modules on a former data directory. */
+    void (*node_restarts)(void *data, uint32_t core, bool has_ended);
     /* Called once, when the cores that ran last time have started. With one core, host_start calls it. */
     void (*started)(void *data);
     /* Called at most once, if any core cannot start or continue. The owner should then call host_stop.

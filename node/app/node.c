@@ -76,9 +76,16 @@ static void restart(struct node *n)
     char message[1024];
     memset(&n->files, 0, sizeof *n - offsetof(struct node, files));
     bool adopts = n->adopted_cluster_id[0] != '\0';
-    if (n->failed || (n->switch_order.id == 0 && !adopts))
+    bool was_superseded = n->is_superseded;
+    if (n->failed || (n->switch_order.id == 0 && !adopts && !was_superseded))
         return;
     int rv = start_modules(&(struct module_start){n, message, sizeof message});
+    n->is_superseded = false;
+    if (rv == 0 && was_superseded) {
+        if (n->restarts != NULL)
+            n->restarts(n->fatal_data, true);
+        return;
+    }
     if (rv == 0) {
         LOG(n->logger, LOG_INFO,
             adopts ? "adopted the cluster id of the peers" : "started on the restored data", "cluster=%s",

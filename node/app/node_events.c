@@ -1,6 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/adoption.h"
+#include "node/app/modules/module.h"
 #include "node/app/node_internal.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/partition/partition.h"
@@ -235,12 +236,31 @@ void node_explain_retirement(const struct node *n, const char *evidence, char *m
              n->config.node_id, evidence);
 }
 
+/* The restart closes every replica, and start_consensus then marks the directory. */
+static void restart_as_superseded(struct node *n)
+{
+    LOG(n->logger, node_is_first_core(n) ? LOG_WARN : LOG_DEBUG,
+        "another data directory has run as this node: this one's replicas will vote again once they are "
+        "repaired",
+        "directory=%s", n->config.data_dir);
+    if (n->restarts != NULL)
+        n->restarts(n->fatal_data, false);
+
+    n->is_superseded = true;
+    n->config.peer_port = node_peer_port(n);
+    node_begin_stop(n, false);
+}
+
 void node_on_expelled(void *data, int status, const char *reason)
 {
     struct node *n = data;
     char message[900];
     if (status == ERR_CLUSTER_MISMATCH && (n->stopping || adoption_begin(n, reason)))
         return;
+    if (status == ERR_FENCED_MEMBER && !n->stopping) {
+        restart_as_superseded(n);
+        return;
+    }
 
     if (status == ERR_NODE_RETIRED)
         node_explain_retirement(n, reason, message, sizeof message);

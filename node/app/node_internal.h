@@ -22,14 +22,16 @@
 struct node_metrics;
 struct rpc_siblings;
 
-/* For the switch of a restore, and to adopt a cluster id, the node stops all modules and starts them again.
- * `struct node` stays in place, and node.c keeps the fields that are marked. */
+/* For the switch of a restore, to adopt a cluster id, and on a former data directory, the node stops all
+ * modules and starts them again. `struct node` stays in place, and node.c keeps the fields that are marked.
+ */
 struct node {
     struct env *env; /* This field and those up to `switch_order` are kept. */
     struct node_config config;
     struct logger *logger;
     struct metrics metrics;
     void (*fatal)(void *data, int status, const char *message);
+    void (*restarts)(void *fatal_data, bool has_ended); /* See struct host_callbacks. May be NULL. */
     void *fatal_data;
     struct rpc_siblings *siblings; /* NULL for a node without a host. */
     /* The host sets these on core 0: see struct cluster_options, and the switch to restored data. */
@@ -41,6 +43,7 @@ struct node {
     uint16_t bound_ports[LISTENERS_MAX]; /* A listener with port 0 returns to the port that it had. */
     bool cluster_id_is_set;              /* The operator has set cluster-id. */
     char adopted_cluster_id[64];         /* Empty unless the node restarts for adoption.h. */
+    bool is_superseded;                  /* The node restarts because a later directory has run as it. */
     struct rpc_restore switch_order;
 
     struct file_budget files;

@@ -233,6 +233,39 @@ static int accept_restored_copy(struct repair_run *r)
     return 0;
 }
 
+/* The mark on the metadata replica keeps all others closed until they are marked too (decision 28). Nothing
+ * could repair the only voter of the metadata log, and no empty directory can have taken its place. */
+static int accept_former_directory(struct repair_run *r)
+{
+    struct journal_group metadata;
+    struct address_book book;
+    journal_get(r->journal, METADATA_GROUP_ID, &metadata);
+    const bool is_alone = address_book_read(r->env, r->config->data_dir, &book) == 0 &&
+                          book.generation.directory_id == 0 && r->config->peer_count <= 1 &&
+                          data_dir_directory_id(r->data_dir) == 0;
+    address_book_close(&book);
+
+    if (is_first_core(r) && (!holds_data(r) || is_alone || metadata.members.is_only_voter)) {
+        snprintf(
+            r->message, r->message_size,
+            "%s is empty, or no other directory can have run in its place, and nothing was changed: check "
+            "that the former disk is mounted, and start the node without --accept-former-directory",
+            r->config->data_dir);
+        return ERR_NOT_FOUND;
+    }
+
+    int rv = repair_other_cores(r);
+    if (rv != 0)
+        return rv;
+
+    r->sequence = journal_put_wiped(r->journal, METADATA_GROUP_ID);
+    snprintf(r->message, r->message_size,
+             "node %" PRIu32 " keeps its records, and will serve and vote once a majority of the other nodes "
+             "has brought it up to date. Start it without --accept-former-directory",
+             r->config->node_id);
+    return 0;
+}
+
 /* A lost tail is corruption, which this command does not accept. The first entry can be written again, and a
  * further core has no vote in the metadata log. */
 static void drop_if_doubtful(void *data, uint64_t group_id)
@@ -301,6 +334,7 @@ bool repair_command_can_jump(enum repair_command command)
     case REPAIR_NONE:
     case REPAIR_FORCE_BOOTSTRAP:
     case REPAIR_DISCARD_STOPPED:
+    case REPAIR_ACCEPT_FORMER:
         break;
     }
     return false;
@@ -315,6 +349,8 @@ static int run_command(struct repair_run *r)
         return force_recover(r);
     case REPAIR_ACCEPT_COPY:
         return accept_restored_copy(r);
+    case REPAIR_ACCEPT_FORMER:
+        return accept_former_directory(r);
     case REPAIR_SHOW_DOUBTS:
     case REPAIR_DROP_DOUBTS:
         return drop_doubtful_writes(r);

@@ -1,5 +1,6 @@
 /* The operator's commands on the data directory of a stopped node: flotillad --force-bootstrap,
- * --force-recover, --discard-stopped-replicas, --accept-restored-copy (decision 28) and
+ * --force-recover, --discard-stopped-replicas, --accept-restored-copy,
+ * --accept-former-directory (decision 28) and
  * --drop-doubtful-writes (decision 2).
  *
  * Each command records the operator's decision in the data directory and exits; the node acts on it at its

@@ -528,8 +528,8 @@ void reconciler_queue_stop(struct reconciler *r, struct replica *replica, bool e
 void reconciler_run(struct cluster *c);
 /* Returns true if the journal records that this replica's committed entries conflict with a leader's. */
 bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id);
-/* Marks this node's existing replicas as wiped in the journal. Call it on a node whose disk was replaced,
- * once the metadata lists the partitions that the old disk may have held. */
+/* Marks this node's existing replicas as wiped in the journal. Call it on a node whose disk was replaced
+ * or superseded, before it opens any, once the metadata lists those that the other disk may have held. */
 void reconciler_mark_all_wiped(struct cluster *c);
 
 /* ---- leadership.c, drain.c ---- */

@@ -299,23 +299,6 @@ static bool is_held(const struct replica *replica)
     return replica->state == REPLICA_WAITING && list_empty(&replica->node);
 }
 
-/* Returns true if another directory has run as this node, and has reported a replica as lost that this one
- * has.
- */
-static bool has_had_stand_in(const struct cluster *c)
-{
-    size_t count;
-    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
-    for (size_t i = 0; i < count; i++) {
-        struct journal_group state;
-        journal_get(c->options.journal, losses[i]->raft_group_id, &state);
-        if (is_unfinished_empty_loss(losses[i]) && losses[i]->state == LOSS_OPEN &&
-            losses[i]->node_id == c->self.id && state.term != 0)
-            return true;
-    }
-    return false;
-}
-
 static bool is_only_voter(const struct partition_meta *partition, const struct journal_group *state)
 {
     return state->members.index != 0 ? state->members.is_only_voter : partition_voters(partition).count == 1;
@@ -761,9 +744,6 @@ static void check_orphans(struct cluster *c)
         return;
     }
     c->reconciler.orphans_checked = true;
-    if (has_had_stand_in(c)) {
-        reconciler_mark_all_wiped(c); /* The stand-in had the replicas that were created meanwhile. */
-    }
     int rc = data_dir_each_group(c->options.data_dir, check_directory, c);
     if (rc != 0) {
         LOG(c->logger, LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
@@ -814,8 +794,25 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
     }
 }
 
+/* A former directory has replicas of its own, which lack the votes and acknowledgements of its successor.
+ * They keep their records. An only voter has promised nothing to another replica, and stays as it is. */
+static void mark_superseded(void *data, uint64_t raft_group_id)
+{
+    struct cluster *c = data;
+    const struct partition_meta *partition = partition_of(c, raft_group_id);
+    if (partition == NULL || !partition_has_replica(partition, c->self.id) || partition->replica_count == 1)
+        return;
+
+    struct journal_group state;
+    journal_get(c->options.journal, raft_group_id, &state);
+    const struct node_set voters = partition_voters(partition);
+    if (voters.count > 1 || !node_set_has(&voters, c->self.id) || !is_only_voter(partition, &state))
+        journal_put_wiped(c->options.journal, raft_group_id);
+}
+
 void reconciler_mark_all_wiped(struct cluster *c)
 {
+    journal_each(c->options.journal, mark_superseded, c);
     metadata_each_stored_topic(c->metadata_log.metadata, mark_topic_wiped, c);
 }
 

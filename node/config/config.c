@@ -61,12 +61,16 @@ static int take_flag(struct arguments *a, char *name, size_t name_size, const ch
 
 static enum repair_command repair_command_named(const char *name)
 {
-    return strcmp(name, "force-bootstrap") == 0            ? REPAIR_FORCE_BOOTSTRAP
-           : strcmp(name, "force-recover") == 0            ? REPAIR_FORCE_RECOVER
-           : strcmp(name, "discard-stopped-replicas") == 0 ? REPAIR_DISCARD_STOPPED
-           : strcmp(name, "accept-restored-copy") == 0     ? REPAIR_ACCEPT_COPY
-           : strcmp(name, "drop-doubtful-writes") == 0     ? REPAIR_SHOW_DOUBTS
-                                                           : REPAIR_NONE;
+    static const char *const names[] = {
+        [REPAIR_FORCE_BOOTSTRAP] = "force-bootstrap",          [REPAIR_FORCE_RECOVER] = "force-recover",
+        [REPAIR_DISCARD_STOPPED] = "discard-stopped-replicas", [REPAIR_ACCEPT_COPY] = "accept-restored-copy",
+        [REPAIR_ACCEPT_FORMER] = "accept-former-directory",    [REPAIR_SHOW_DOUBTS] = "drop-doubtful-writes",
+    };
+
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (names[i] != NULL && strcmp(name, names[i]) == 0)
+            return (enum repair_command)i;
+    return REPAIR_NONE;
 }
 
 static bool apply_switch(struct node_config *config, const char *name, const char *value)

@@ -51,6 +51,7 @@ static const char help_more[] =
     "  --force-bootstrap           start a new cluster although some peers are down\n"
     "  --force-recover             recover from this node after most disks were lost\n"
     "  --discard-stopped-replicas  set aside replicas that conflict with a leader\n"
+    "  --accept-former-directory   return to this directory after another one has run\n"
     "  --accept-restored-copy      start on a copy that the peers reject as outdated\n"
     "  --drop-doubtful-writes      stop waiting for a missing node after a power cut;\n"
     "                              shows the cost, and acts only with =yes\n"

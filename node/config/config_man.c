@@ -36,6 +36,8 @@ static const char head[] =
     "Records that only the lost disks had will be lost.\n"
     ".TP\n\\fB\\-\\-discard\\-stopped\\-replicas\\fR\nSet aside the replicas that stopped because their "
     "committed records conflict with the leader's. They are then copied again from their leaders.\n"
+    ".TP\n\\fB\\-\\-accept\\-former\\-directory\\fR\nReturn to this data directory after the node has run "
+    "on another one. It keeps its records, and votes once the other nodes have brought it up to date.\n"
     ".TP\n\\fB\\-\\-accept\\-restored\\-copy\\fR\nLet the peers accept this data directory although the node "
     "has run on a newer one. The node forgets what it acknowledged in between.\n"
     ".TP\n\\fB\\-\\-drop\\-doubtful\\-writes\\fR[=yes]\nStop waiting for a missing node that may have the "

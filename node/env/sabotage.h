@@ -295,6 +295,7 @@
     X(SET_ASIDE_FORGOTTEN, "a replica that opens does not check for set-aside files")                        \
     X(DELETED_RANGE_KEPT, "a full follower keeps the entries that its leader has deleted")                   \
     X(ONLY_REPLICA_TAKEN, "an empty node restarts an only replica before its loss is accepted")              \
+    X(FORMER_DIRECTORY_VOTES, "a former data directory is accepted without a repair")                        \
     X(STAND_IN_HIDDEN, "an empty node keeps its id although the former directory returns")                   \
     X(LIMIT_RETRIED, "a router repeats a request that has met a limit, instead of reporting that")           \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \

@@ -8,6 +8,7 @@
  * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
  * no effect on the state of any peer. */
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/rpc/internal.h"
 #include "proto/directory_advice.h"
 #include "proto/util/units.h"
@@ -187,6 +188,17 @@ static bool is_duplicate(const struct rpc *rpc, const Flotilla__PeerHello *hello
     return p != NULL && p->state == PEER_UP && p->session != hello->session;
 }
 
+/* The successor must have stopped. Until then, the sender is a duplicate and keeps its directory as it is. */
+static bool is_superseded(const struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    const struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    const struct generation generation = {hello->directory_id, hello->generation};
+
+    return p != NULL && hello->to_node_id == rpc->options.node_id && !is_duplicate(rpc, hello) &&
+           generation_is_superseded(generation, p->generation) &&
+           !env_sabotaged(rpc->options.env, SABOTAGE_FORMER_DIRECTORY_VOTES);
+}
+
 static bool has_valid_claim(const struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
     return claim_is_valid(rpc, hello->node_id, hello->claim, hello->host, hello->port);
@@ -267,6 +279,13 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                  host_of_node(hello->node_id));
         return ERR_NODE_MISMATCH;
     }
+    if (is_superseded(rpc, hello)) {
+        snprintf(message, size,
+                 "node %u has run on another data directory meanwhile: it will connect again as a node that "
+                 "must be repaired",
+                 host_of_node(hello->node_id));
+        return ERR_NODE_MISMATCH;
+    }
     return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
                                     message, size);
 }
@@ -342,6 +361,7 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
     if (status == ERR_NODE_MISMATCH) {
         response.is_duplicate = is_duplicate(rpc, hello) || !has_valid_claim(rpc, hello);
         response.is_outdated = peer_is_outdated(rpc, hello) || claim_is_displaced(rpc, hello);
+        response.is_superseded = is_superseded(rpc, hello);
     }
     if (status == 0 && rpc->address.host != NULL) {
         response.host = rpc->address.host;

@@ -333,6 +333,8 @@ static void report_expulsion(struct rpc_peer *p, const Flotilla__PeerHelloRespon
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_RETIRED, r->message);
     else if (r->is_outdated || (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted))
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_MISMATCH, r->message);
+    else if (r->is_superseded)
+        NOTIFY_OBSERVERS(p->rpc, expelled, ERR_FENCED_MEMBER, r->message);
 }
 
 static void start_link(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)

@@ -149,6 +149,10 @@ void peer_learn_generation(struct rpc_peer *p, struct generation reported)
 {
     if (reported.directory_id == 0 || generation_precedes(reported, p->generation))
         return;
+    /* After a restore of the metadata, a later directory can seem older. Its HELLO has then been accepted. */
+    if (generation_is_superseded(reported, p->generation) && p->inbound == NULL)
+        return;
+
     p->generation = reported;
     p->generation_session = p->session;
 }

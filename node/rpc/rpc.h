@@ -150,7 +150,8 @@ struct rpc_observer {
     void (*address_changed)(void *data, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
     /* Called, possibly repeatedly, when a peer reports that this node is retired (ERR_NODE_RETIRED), or that
      * another process runs, or has run on newer data, as this node (ERR_NODE_MISMATCH). With
-     * ERR_CLUSTER_MISMATCH, `reason` is the cluster id that this node has sought (claims.h). */
+     * ERR_CLUSTER_MISMATCH, `reason` is the cluster id that this node has sought (claims.h).
+     * ERR_FENCED_MEMBER means that a later data directory has run as this node (proto/generation.h). */
     void (*expelled)(void *data, int status, const char *reason);
     struct list node; /* private */
 };

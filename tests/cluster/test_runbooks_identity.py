@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """test_runbooks_identity.py BUILD_DIR [TEST...]: nodes that start without their data directories; see runbook.py."""
 import os
+import re
 import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import rehearsal
+from runbook import rehearsal, wrapper
 from test_http_api import run_cases
 
 
@@ -36,7 +37,18 @@ def read_logs(r):
 def test_disk_is_not_mounted():
     with rehearsal() as r:
         start_without_only_replica(r)
-        assert "start it on that directory" in " ".join(r.shell("flotilla cluster losses 1").split())
+        advice = " ".join(r.shell("flotilla cluster losses 1").split())
+        option = re.search(r"put that directory back, run `flotillad (\S+)`", advice)[1]
+        mount(r, 3)
+        r.restart(3, check=False, FLOTILLAD=wrapper(r, f'set -- "$@" {option}'))
+        r.restart(3)
+        r.wait_until_healthy()
+        assert read_logs(r) == ["old"]
+
+
+def test_former_directory_returns_without_the_command():
+    with rehearsal() as r:
+        start_without_only_replica(r)
         mount(r, 3)
         r.restart(3)
         r.wait_until_healthy()

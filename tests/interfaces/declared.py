@@ -75,7 +75,7 @@ def commands():
             yield from described_facts(option, argument.replace("|", " or ") + ". " + text)
         else:
             yield line
-    yield from (f"flotillad --{name}" for name in re.findall(r'strcmp\(name, "([a-z-]+)"\)', source("node/config/config.c")))
+    yield from (f"flotillad --{name}" for name in re.findall(r'(?:strcmp\(name,|\[REPAIR_\w+\] =) "([a-z-]+)"', source("node/config/config.c")))
     variables = re.findall(r'(?:"|export )(FLOTILLA_\w*[A-Z]|FLOTILLAD)["=]', source("client/cli/**/*.[ch]", "client/context/*.c", "node/config/*.c"))
     of_settings = {"FLOTILLA_" + name.upper().replace("-", "_") for name in re.findall(r"^node (\S+):", "\n".join(settings()), re.M)}
     yield from (f"variable {name}" for name in set(variables) - of_settings)

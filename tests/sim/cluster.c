@@ -299,6 +299,21 @@ static void on_core_stopping(void *data, uint32_t core, struct node *node)
     n->stop_count++;
 }
 
+static void on_core_restarts(void *data, uint32_t core, bool has_ended)
+{
+    struct sim_node *host = data, *n = cluster_node(host->cluster, node_id_of(host->id, core));
+    if (!has_ended) {
+        on_core_stopping(data, core, n->node);
+        n->is_switching = true;
+        counters_add(n->cluster->counters, "former_directories_marked", 1);
+        return;
+    }
+
+    n->stopping = n->is_switching = false;
+    n->incarnation++;
+    observe_start(n);
+}
+
 static void on_core_stopped(void *data, uint32_t core)
 {
     struct sim_node *host = data, *n = cluster_node(host->cluster, node_id_of(host->id, core));
@@ -313,6 +328,7 @@ static bool start(struct sim_node *n)
                                                     .node_started = on_core_started,
                                                     .node_stopping = on_core_stopping,
                                                     .node_stopped = on_core_stopped,
+                                                    .node_restarts = on_core_restarts,
                                                     .fatal = on_fatal};
     char message[1024] = "";
     prepare_process(n);

@@ -55,7 +55,7 @@ struct sim_node {
     bool failed;  /* True if any core of its host has reported a fatal error. */
     bool stopped; /* True once a graceful stop has freed `node`, until the process has ended. */
     bool stopping;
-    bool is_switching; /* With `stopping`: the node restarts by itself, on restored data. */
+    bool is_switching; /* With `stopping`: the node restarts by itself, on restored or former data. */
     /* True if its host ran since the previous cluster_step, or has just been started. cluster_step sets it.
      */
     bool has_run;

@@ -108,6 +108,9 @@ static int start_consensus(struct module_start *s)
 {
     struct node *n = s->node;
     const struct node_config *c = &n->config;
+    if (n->is_superseded) /* The partitions follow in reconciler_mark_all_wiped. */
+        journal_put_wiped(n->journal, METADATA_GROUP_ID);
+
     n->flusher = flusher_create(n->env, c->flush_threads);
     n->log_cache = log_cache_create(c->log_cache_bytes);
     flusher_limit_files(n->flusher, n->files.segment_files);

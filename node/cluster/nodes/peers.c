@@ -231,6 +231,24 @@ static void add_self(struct cluster *c, const struct cluster_peer *own, const st
             stored->port);
 }
 
+static void announce_generation(struct cluster *c, struct generation generation)
+{
+    if (generation.directory_id != c->tracking.former_directory_id)
+        rpc_set_generation(c->options.rpc, generation);
+}
+
+/* A directory that is marked as wiped connects like an empty one. Its book keeps the former id until it is
+ * repaired, so that the peers recognize it again if a crash loses the mark. */
+static void load_generation(struct cluster *c, struct generation generation)
+{
+    struct journal_group metadata;
+    journal_get(c->options.journal, METADATA_GROUP_ID, &metadata);
+
+    c->tracking.generation = generation;
+    c->tracking.former_directory_id = metadata.wiped ? generation.directory_id : 0;
+    announce_generation(c, generation);
+}
+
 static void load_book(struct cluster *c, const struct address_book *book)
 {
     bool was_dirty = c->tracking.is_dirty;
@@ -245,8 +263,7 @@ static void load_book(struct cluster *c, const struct address_book *book)
         }
     }
     c->tracking.is_dirty = was_dirty;
-    c->tracking.generation = book->generation;
-    rpc_set_generation(c->options.rpc, book->generation);
+    load_generation(c, book->generation);
 }
 
 /* The address book overrides the list. A listed address is still tried if the stored one fails, because nodes
@@ -476,7 +493,7 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
     struct cluster *c = container_of(req, struct cluster, tracking.save);
     struct peer_tracking *t = &c->tracking;
     if (status == 0)
-        rpc_set_generation(c->options.rpc, req->book.generation);
+        announce_generation(c, req->book.generation);
     address_book_close(&req->book);
     t->is_saving = false;
     if (status != 0 && c->phase == CLUSTER_RUNNING) {
@@ -491,6 +508,23 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
     cluster_wake(c);
 }
 
+/* Returns false if the directory cannot get an id yet. The repair of a wiped metadata replica commits an
+ * entry, so the index is higher than that of any earlier directory of this node. */
+static bool ensure_directory_id(struct cluster *c)
+{
+    struct peer_tracking *t = &c->tracking;
+    struct generation *g = &t->generation;
+    if (g->directory_id != t->former_directory_id)
+        return true;
+    if (!metadata_log_joined(&c->metadata_log) || !metadata_log_caught_up(&c->metadata_log))
+        return false;
+
+    while (g->directory_id == 0 || g->directory_id == t->former_directory_id)
+        env_random_bytes(c->env, &g->directory_id, sizeof g->directory_id);
+    g->count = generation_first_count(raft_group_commit_index(c->metadata_log.group));
+    return true;
+}
+
 /* The generation advances once after each start, and then only while the node stores something, to spare
  * an idle disk. A copy that the peers reject never gets current metadata, and so never catches up. */
 static void advance_generation(struct cluster *c)
@@ -499,10 +533,9 @@ static void advance_generation(struct cluster *c)
     uint64_t now_ns = env_now_ns(c->env), sequence = journal_durable(c->options.journal);
     bool is_due =
         t->next_generation_ns == 0 || (now_ns >= t->next_generation_ns && sequence != t->generation_sequence);
-    if (!is_due || !t->is_ready || peers_host_count(c) == 1)
+    if (!is_due || !t->is_ready || peers_host_count(c) == 1 || !ensure_directory_id(c))
         return;
-    while (t->generation.directory_id == 0)
-        env_random_bytes(c->env, &t->generation.directory_id, sizeof t->generation.directory_id);
+
     t->generation.count++;
     t->generation_sequence = sequence;
     t->next_generation_ns = now_ns + generation_interval_ns;

@@ -47,6 +47,7 @@ struct peer_tracking {
     struct node_set voters;
     bool is_expected;             /* The metadata log's Raft group has the current list of nodes. */
     struct generation generation; /* The newest, which may not be durable yet. */
+    uint64_t former_directory_id; /* The id that this directory had before it was superseded, or 0. */
     uint64_t generation_sequence; /* The journal's durable sequence number when `generation` advanced. */
     uint64_t next_generation_ns;  /* The earliest time of the next advance; 0 before this process's first. */
     uint64_t next_seen_ns;        /* The earliest time of a save for the peers' counts alone. */

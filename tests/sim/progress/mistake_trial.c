@@ -1,6 +1,8 @@
 /* Fills a disk, or starts a node without its data directory; see mistake_trial.h. */
 #include "tests/sim/progress/mistake_trial.h"
+#include "node/app/node_internal.h"
 #include "node/base/assert.h"
+#include "node/cluster/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
@@ -124,11 +126,26 @@ static void start_former_directory(struct run *r, const struct sim_node *n, stru
     assert_unregister_logger(node_logger(host_first_node(process)));
 }
 
+static uint64_t directory_id_of(const struct sim_node *n)
+{
+    return cluster_node_is_up(n) ? n->node->cluster->tracking.generation.directory_id : 0;
+}
+
+/* Only a repair gives a directory a new id. */
+static void await_new_directory_id(struct run *r, const struct sim_node *n, uint64_t former_id)
+{
+    FOR_STEPS (r, RECOVERY_MS)
+        if (directory_id_of(n) != 0 && directory_id_of(n) != former_id)
+            return;
+    history_fail(&r->history, "the former directory of node %u votes without a repair", n->id);
+}
+
 static void start_without_directory(struct lossy_topic *t)
 {
     struct run *r = t->run;
     struct sim_node *n = t->replicas[0]->first_core;
     struct sim_host *other = sim_host_create(r->sim, "former");
+    const uint64_t former_id = directory_id_of(n);
 
     r->nemesis.faulty_disk = n;
     n->stands_in = true;
@@ -141,6 +158,7 @@ static void start_without_directory(struct lossy_topic *t)
     n->expelled_status = 0;
     FOR_STEPS (r, RUN_CONVERGE_MS) {
         if (lossy_topic_read(t) && !has_open_loss(t)) {
+            await_new_directory_id(r, n, former_id);
             counters_add(r->counters, "missing_directory_trials", 1);
             return;
         }

@@ -7,7 +7,8 @@
  * The node of the only replica starts without its data directory:
  * - The empty node does not run the replica, and a loss is recorded.
  * - The former directory expels it, also from another machine.
- * - Once that directory runs again, the loss is withdrawn, and the clients get every record. */
+ * - Once that directory runs again, the loss is withdrawn, and the clients get every record.
+ * - That directory passes through a repair, because it lacks the votes of the empty node. */
 #ifndef SIM_PROGRESS_MISTAKE_TRIAL_H
 #define SIM_PROGRESS_MISTAKE_TRIAL_H
 

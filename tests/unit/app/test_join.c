@@ -120,7 +120,8 @@ static struct host *with_id(struct host *h, uint32_t id)
 static bool is_ready(struct host *h)
 {
     char reason[400];
-    return h->node != NULL && cluster_ready(h->node->cluster, reason, sizeof reason);
+    return h->node != NULL && h->node->cluster != NULL &&
+           cluster_ready(h->node->cluster, reason, sizeof reason);
 }
 
 static const struct metadata *metadata_of(struct world *w, unsigned i)
@@ -363,11 +364,6 @@ static void test_empty_founder_is_not_accepted_at_an_address_from_the_settings(v
     assert_false(rpc_peer_is_up(w->hosts[1].node->rpc, 3));
 }
 
-static bool is_ready_after_restart(struct host *h)
-{
-    return h->node->cluster != NULL && is_ready(h);
-}
-
 static void test_empty_founder_adopts_the_cluster_id_after_peers_have_changed(void **state)
 {
     struct world *w = *state;
@@ -382,7 +378,7 @@ static void test_empty_founder_adopts_the_cluster_id_after_peers_have_changed(vo
     sim_disk_wipe(h->host);
     assert_int_equal(start(h), 0);
     assert_string_not_equal(h->node->config.cluster_id, w->hosts[1].node->config.cluster_id);
-    RUN_UNTIL(w, is_ready_after_restart(h));
+    RUN_UNTIL(w, is_ready(h));
     crash(h);
     assert_int_equal(join(w, h), 3);
 }
@@ -470,7 +466,7 @@ static void test_empty_node_yields_while_no_other_replica_can_refill_it(void **s
     assert_int_equal(start(former), 0);
     RUN_UNTIL(w, expulsion_of(&w->hosts[3]) != 0);
     crash(&w->hosts[3]);
-    RUN_UNTIL(w, rpc_peer_is_up(former->node->rpc, 1));
+    RUN_UNTIL(w, !former->node->stopping && rpc_peer_is_up(former->node->rpc, 1));
     assert_int_equal(expulsion_of(former), 0);
 }
 

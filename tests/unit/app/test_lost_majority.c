@@ -4,6 +4,7 @@
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/consensus/raft_group_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -453,6 +454,100 @@ static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **st
     assert_true(local_nodes_has_logged(&cluster, 0, loss));
 }
 
+/* ---- a former directory ---- */
+
+enum { WITNESS, BEHIND, RETURNING };
+
+/* Node 3 runs on an empty directory, and acknowledges records that node 2 lacks. Leaves all nodes down,
+ * and the former directory in place. Returns the partition of "single" that only this directory has. */
+static uint32_t supersede_directory(uint8_t single[16])
+{
+    struct sim_host *shelf = sim_host_create(cluster.sim, "shelf");
+    create(WITNESS, "single", NODES, 1, single);
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(cluster.nodes[WITNESS]->cluster), single);
+    uint32_t partition = 0;
+    while (!partition_has_replica(&topic->partitions[partition], RETURNING + 1))
+        partition++;
+    write_records(WITNESS, "single", single, partition, "single", 1);
+
+    local_nodes_kill_node(&cluster, RETURNING);
+    sim_host_kill(shelf);
+    sim_disk_swap(cluster.hosts[RETURNING], shelf);
+    wipe(RETURNING);
+    start(RETURNING);
+    await_all_ready();
+    run_for(5000);
+
+    local_nodes_kill_node(&cluster, BEHIND);
+    write_records(WITNESS, "kept", topic_id, 0, "kept", 1);
+    kill_all();
+    sim_disk_swap(cluster.hosts[RETURNING], shelf);
+    return partition;
+}
+
+static void assert_former_directory_waits_for_witness(const uint8_t single[16], uint32_t partition)
+{
+    start(BEHIND);
+    start(RETURNING);
+    run_for(10000);
+    assert_no_controller_for_long();
+
+    start(WITNESS);
+    await_all_ready();
+    assert_records("kept", topic_id, 0, "kept");
+    assert_records("single", single, partition, "single");
+
+    /* The repaired directory is a full voter again, also after a restart. */
+    local_nodes_kill_node(&cluster, BEHIND);
+    restart(RETURNING);
+    await_reason(RETURNING, NULL);
+    assert_records("kept", topic_id, 0, "kept");
+}
+
+static void test_former_directory_does_not_vote_if_a_peer_knows_its_successor(void **state)
+{
+    uint8_t single[16];
+    (void)state;
+    uint32_t partition = supersede_directory(single);
+    assert_former_directory_waits_for_witness(single, partition);
+}
+
+static void test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor(void **state)
+{
+    uint8_t single[16];
+    char path[128];
+    (void)state;
+    uint32_t partition = supersede_directory(single);
+
+    snprintf(path, sizeof path, "%s/%u/addresses", cluster.directory, BEHIND + 1);
+    assert_int_equal(env_remove(sim_host_restart(cluster.hosts[BEHIND]), path), 0);
+    sim_host_kill(cluster.hosts[BEHIND]);
+    assert_int_equal(run_command(RETURNING, REPAIR_ACCEPT_FORMER), 0);
+    assert_former_directory_waits_for_witness(single, partition);
+}
+
+/* The metadata has a leader, so only the marks of the partitions keep their replicas from voting. */
+static void test_former_directory_does_not_vote_in_a_partition_before_its_repair(void **state)
+{
+    uint8_t single[16];
+    struct journal_group kept;
+    (void)state;
+    (void)supersede_directory(single);
+    start_majority();
+    await_reason(WITNESS, NULL);
+    await_reason(BEHIND, NULL);
+    const uint64_t group =
+        metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
+    raft_group_fail(consensus_group(cluster.nodes[WITNESS]->consensus, group), ERR_UNSUPPORTED_VERSION,
+                    "the replica stays stopped");
+
+    start(RETURNING);
+    run_for(15000);
+    journal_get(cluster.nodes[RETURNING]->journal, group, &kept);
+    assert_true(kept.wiped);
+}
+
 /* This test uses the real event loop, where no other activity would wake a command that waits forever. */
 static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
 {
@@ -462,6 +557,8 @@ static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
     struct env *env = env_uv_create(0);
     assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, message, sizeof message),
                      ERR_EXISTS);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_ACCEPT_FORMER, message, sizeof message),
+                     ERR_NOT_FOUND);
     assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
                      0);
     env_destroy(env);
@@ -485,6 +582,9 @@ int main(void)
         TEST(test_metadata_rollback_keeps_only_replica_of_partition),
         TEST(test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory),
         TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica),
+        TEST(test_former_directory_does_not_vote_if_a_peer_knows_its_successor),
+        TEST(test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor),
+        TEST(test_former_directory_does_not_vote_in_a_partition_before_its_repair),
         cmocka_unit_test_setup_teardown(test_repair_commands_do_not_hang_on_idle_event_loop,
                                         local_nodes_set_up_one, local_nodes_tear_down),
     };
