@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/moves/removal.h"
+#include "node/cluster/recovery/holders.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/env/limit_usage.h"
@@ -252,48 +253,39 @@ static Flotilla__KnownLoss final_loss(enum loss_kind kind, const struct topic_me
     return loss;
 }
 
-/* An only replica on an empty disk (see mark_wiped) follows the life cycle of its loss in known_losses.h:
- *
- *     no loss   The replica waits, and reports one.
- *     OPEN      It waits. If the former directory returns, its replica leads and withdraws the loss.
- *     ACCEPTED  It starts empty, leads, and ends the loss.
- */
 static bool is_unfinished_empty_loss(const Flotilla__KnownLoss *loss)
 {
     return loss->kind == LOSS_EMPTY_REPLICA && !loss->is_final && loss->state != LOSS_DONE;
 }
 
-/* Returns true if the replica would restart empty, and no operator has accepted that. */
-static bool awaits_acceptance(struct cluster *c, const struct topic_meta *topic,
-                              const struct partition_meta *partition, const struct journal_group *state)
+/* Reports the loss of an only replica that another directory has held (holders.h), unless one is open. */
+static void report_displacement(struct cluster *c, const struct topic_meta *topic,
+                                const struct partition_meta *partition)
 {
-    if (!state->must_skip || state->term != 0 || partition_voters(partition).count > 1 ||
-        env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN) || env_sabotaged(c->env, SABOTAGE_ONLY_REPLICA_TAKEN))
-        return false;
-
+    const struct metadata *m = c->metadata_log.metadata;
     size_t count;
-    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
-    bool is_recorded = false;
-    for (size_t i = 0; i < count; i++) {
-        if (losses[i]->raft_group_id != partition->raft_group_id || !is_unfinished_empty_loss(losses[i]))
-            continue;
-        if (losses[i]->state == LOSS_ACCEPTED)
-            return false;
-        is_recorded = true;
-    }
-    if (is_recorded)
-        return true;
+    Flotilla__KnownLoss *const *losses = known_losses(m, &count);
+    for (size_t i = 0; i < count; i++)
+        if (losses[i]->raft_group_id == partition->raft_group_id && is_unfinished_empty_loss(losses[i]) &&
+            losses[i]->state == LOSS_OPEN)
+            return;
 
+    struct journal_group state;
+    journal_get(c->options.journal, partition->raft_group_id, &state);
     Flotilla__KnownLoss loss = final_loss(LOSS_EMPTY_REPLICA, topic, partition);
+    if (state.term != 0) {
+        loss = known_loss_of_tail(m, LOSS_EMPTY_REPLICA, topic, partition);
+        loss.first_index = HOLDER_HAS_OLDER_LOG;
+    }
+
     loss.is_final = false;
     loss.effects |= LOSS_STOPS_PARTITION;
     /* Each report needs its own key, or an earlier, completed loss would pass for it. */
     env_random_bytes(c->env, &loss.occurrence, sizeof loss.occurrence);
     known_loss_keep_reporting(c, &loss);
-    return true;
 }
 
-/* Returns true if awaits_acceptance has kept the replica from starting. */
+/* Returns true if the replica has not started because it awaits the acceptance of a loss. */
 static bool is_held(const struct replica *replica)
 {
     return replica->state == REPLICA_WAITING && list_empty(&replica->node);
@@ -342,13 +334,15 @@ static void follow_empty_losses(struct cluster *c)
                      losses[i]->node_id != c->self.id && host_of_node(losses[i]->node_id) == c->self.id;
         if (replica == NULL)
             continue;
+
+        const struct partition_meta *partition = partition_of(c, replica->raft_group_id);
         r->next_loss_check_ns = now_ns + loss_check_interval_ns;
         if (replica->state == REPLICA_RUNNING) {
             struct raft_group *g =
                 c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
             if (g != NULL && raft_group_role(g) == RAFT_GROUP_LEADER)
                 known_loss_end(c, losses[i]->id);
-        } else if (losses[i]->state == LOSS_ACCEPTED) {
+        } else if (partition != NULL && !holder_awaits_acceptance(c, partition)) {
             reconciler_note_loss_recorded(c, replica->raft_group_id);
         } else {
             stands_in |= is_held(replica);
@@ -459,11 +453,15 @@ static void start(struct cluster *c, struct replica *replica)
         (void)fail(c, replica, retry_pause_ns);
         return;
     }
-    struct journal_group state;
-    journal_get(c->options.journal, replica->raft_group_id, &state);
-    if (hold_for_operator(c, replica) || awaits_acceptance(c, topic, partition, &state)) {
+    if (hold_for_operator(c, replica)) {
         return;
     }
+    if (holder_awaits_acceptance(c, partition)) {
+        report_displacement(c, topic, partition);
+        return;
+    }
+
+    holder_note_start(c, replica->raft_group_id);
     replica->state = REPLICA_STARTING;
     struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
                                     .joins = joins(c, partition)};
@@ -765,19 +763,24 @@ void cluster_erase_orphans(struct cluster *c)
 
 /* Marks the replica as wiped if the journal has no state for it. The old disk may have held the replica, so
  * it must not vote or lead until a leader has brought it up to date. A partition with a single replica has no
- * other leader, and waits for its former directory or for an operator (decision 28). */
+ * other leader. Unless this directory held it last, it waits for that one or for an operator (decision 28).
+ */
 static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    if (state.term != 0 || state.corrupt) {
-        return;
-    }
-    if (partition->replica_count > 1) {
+    const bool is_empty = state.term == 0 && !state.corrupt;
+    if (is_empty && partition->replica_count > 1) {
         journal_put_wiped(c->options.journal, partition->raft_group_id);
         return;
     }
-    journal_put_must_skip(c->options.journal, partition->raft_group_id, true);
+
+    /* mark_superseded has marked the replicas that have another voter. */
+    const bool has_leader_elsewhere = partition->replica_count > 1 && state.wiped;
+    if (has_leader_elsewhere || !holder_check(c, partition->raft_group_id)) {
+        return;
+    }
+
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_ERROR,
         "the only replica of this partition is on this node's former disk, so the partition stays stopped",
@@ -795,7 +798,7 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 }
 
 /* A former directory has replicas of its own, which lack the votes and acknowledgements of its successor.
- * They keep their records. An only voter has promised nothing to another replica, and stays as it is. */
+ * They keep their records. An only voter has promised nothing to another replica; see mark_wiped. */
 static void mark_superseded(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;

@@ -353,6 +353,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         break;
     case INSPECT_JOURNAL_SCRUB:
     case INSPECT_JOURNAL_CUT:
+    case INSPECT_JOURNAL_HOLDING:
     case INSPECT_JOURNAL_CORRUPTION_TIME:
     case INSPECT_JOURNAL_DELETE:
         break;

@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/record.h"
+#include "node/cluster/recovery/holders.h"
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_reports.h"
 #include "proto/util/minmax.h"
@@ -101,7 +102,10 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
 
     char extent[80] = "entries without records";
     uint32_t host_id = host_of_node(loss->node_id);
-    if (loss->kind == LOSS_EMPTY_REPLICA)
+    const bool has_older_log = loss->kind == LOSS_EMPTY_REPLICA && loss->first_index == HOLDER_HAS_OLDER_LOG;
+    if (has_older_log)
+        snprintf(extent, sizeof extent, "the records that another data directory has stored");
+    else if (loss->kind == LOSS_EMPTY_REPLICA)
         snprintf(extent, sizeof extent, "all its records");
     else if (loss->end_offset < 0)
         snprintf(extent, sizeof extent, "its records from offset %" PRId64 " on", loss->first_offset);
@@ -122,6 +126,8 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
     if (loss->kind == LOSS_EMPTY_REPLICA)
         cause = loss->is_final || loss->state == LOSS_DONE ? "its only replica has restarted empty on"
                                                            : "its only replica is on the former disk of";
+    if (has_older_log && loss->state == LOSS_DONE)
+        cause = "its only replica has continued from an older directory of";
     snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used, " %s %s: %s node %" PRIu32 "%s", verb, extent,
              cause, host_id, loss->kind == LOSS_EMPTY_REPLICA ? "" : ", and no replica has an intact copy");
     return text;

@@ -298,7 +298,8 @@ static const char *fixed_way_back(const Flotilla__KnownLoss *loss)
         return "Accept the loss. That gives up only the copies on the disks, and the bucket supplies the "
                "records.";
     if (loss->kind == LOSS_EMPTY_REPLICA && !loss->is_final && loss->state == LOSS_OPEN)
-        return "If the node's former data directory still exists, stop the node, put that directory back, "
+        return "If the data directory on which the node ran before its current one still exists, stop the "
+               "node, put that directory back, "
                "run `flotillad --accept-former-directory` with the node's usual settings, and start it. That "
                "withdraws the loss. Return only one node at a time. If you have a backup, `flotilla restore` "
                "can copy the "

@@ -78,6 +78,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_DOUBT = 14,
     INSPECT_JOURNAL_CUT = 15,
     INSPECT_JOURNAL_CORRUPTION_TIME = 16,
+    INSPECT_JOURNAL_HOLDING = 17,
 };
 
 struct inspect_journal_record {

@@ -42,6 +42,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "cut";
     case INSPECT_JOURNAL_CORRUPTION_TIME:
         return "corruption_time";
+    case INSPECT_JOURNAL_HOLDING:
+        return "holding";
     }
     return "unknown";
 }

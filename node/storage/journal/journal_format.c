@@ -75,6 +75,8 @@ static bool journal_record_is_known(const struct journal_record *record)
     case JOURNAL_COMMIT:
     case JOURNAL_CUT:
         return size == 16;
+    case JOURNAL_HOLDING:
+        return size == 16 && n[1] <= 1;
     case JOURNAL_MARK:
         return size == 8 && (n[0] & ~(uint64_t)JOURNAL_MUST_SKIP) <= JOURNAL_MARK_WAL_LOSS;
     case JOURNAL_CORRUPT:

@@ -42,6 +42,7 @@ enum journal_record_type {
     JOURNAL_DOUBT = 14, /* Payload: the fields of struct journal_doubt. */
     JOURNAL_CUT = 15,   /* Payload: the fields of struct journal_cut. */
     JOURNAL_CORRUPTION_TIME = 16, /* Payload: milliseconds since 1970. It has no group. */
+    JOURNAL_HOLDING = 17,         /* Payload: the fields of struct journal_holding, as u64. */
 };
 enum {
     JOURNAL_MUST_SKIP = 0x100,

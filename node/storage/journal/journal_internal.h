@@ -14,6 +14,7 @@ struct journal_entry {
     struct journal_group state; /* Holds a reference to its snapshot. */
     struct journal_doubt doubt;
     struct journal_cut cut;
+    struct journal_holding holding;
     struct list node; /* Link in journal.groups. */
 };
 

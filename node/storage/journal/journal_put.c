@@ -240,6 +240,12 @@ void journal_put_cut(struct journal *j, uint64_t raft_group_id, struct journal_c
     (void)journal_put_numbers(j, JOURNAL_CUT, raft_group_id, cut.id, (uint64_t)cut.offset, 16, false);
 }
 
+void journal_put_holding(struct journal *j, uint64_t raft_group_id, struct journal_holding holding)
+{
+    (void)journal_put_numbers(j, JOURNAL_HOLDING, raft_group_id, holding.loss_id, holding.is_displaced, 16,
+                              false);
+}
+
 void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms)
 {
     (void)journal_put_numbers(j, JOURNAL_CORRUPTION_TIME, 0, (uint64_t)time_ms, 0, 8, true);

@@ -15,6 +15,14 @@ struct journal_cut journal_get_cut(const struct journal *j, uint64_t raft_group_
 /* Replaces the group's cut. A zeroed one removes it. */
 void journal_put_cut(struct journal *j, uint64_t raft_group_id, struct journal_cut cut);
 
+/* Whether this directory was the last to hold a replica (node/cluster/recovery/holders.h). */
+struct journal_holding {
+    uint64_t loss_id;  /* The newest accepted loss of the whole replica that this directory knows, or 0. */
+    bool is_displaced; /* Another directory has held the replica, which therefore waits for a later loss. */
+};
+struct journal_holding journal_get_holding(const struct journal *j, uint64_t raft_group_id);
+void journal_put_holding(struct journal *j, uint64_t raft_group_id, struct journal_holding holding);
+
 /* The wall-clock time at which the node last found corruption (env/corruption.h), or 0. */
 int64_t journal_get_corruption_ms(const struct journal *j);
 void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms);

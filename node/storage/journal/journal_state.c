@@ -83,6 +83,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     case JOURNAL_CUT:
         e->cut = (struct journal_cut){record->numbers[0], (int64_t)record->numbers[1]};
         break;
+    case JOURNAL_HOLDING:
+        e->holding = (struct journal_holding){record->numbers[0], record->numbers[1] != 0};
+        break;
     case JOURNAL_FETCHED:
         e->state.fetched_from = record->numbers[0];
         e->state.fetched_after_term = record->numbers[1];
@@ -180,6 +183,10 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers + 8, (uint64_t)e->cut.offset);
     if (e->cut.id != 0)
         journal_record_encode(out, JOURNAL_CUT, e->raft_group_id, numbers, 16);
+    store_be64(numbers, e->holding.loss_id);
+    store_be64(numbers + 8, e->holding.is_displaced);
+    if (e->holding.loss_id != 0 || e->holding.is_displaced)
+        journal_record_encode(out, JOURNAL_HOLDING, e->raft_group_id, numbers, 16);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)
@@ -254,6 +261,13 @@ struct journal_cut journal_get_cut(const struct journal *j, uint64_t raft_group_
     const struct journal_entry *e = journal_find(j, raft_group_id);
 
     return e != NULL ? e->cut : (struct journal_cut){0};
+}
+
+struct journal_holding journal_get_holding(const struct journal *j, uint64_t raft_group_id)
+{
+    const struct journal_entry *e = journal_find(j, raft_group_id);
+
+    return e != NULL ? e->holding : (struct journal_holding){0};
 }
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)

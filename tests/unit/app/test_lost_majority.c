@@ -548,6 +548,157 @@ static void test_former_directory_does_not_vote_in_a_partition_before_its_repair
     assert_true(kept.wiped);
 }
 
+/* ---- only replicas that another directory has held ---- */
+
+struct single {
+    struct sim_host *shelf; /* Has the directory on which node 3 does not run. */
+    uint8_t id[16];
+    uint32_t partition;
+    uint64_t raft_group_id;
+};
+
+static const struct metadata *witness_metadata(void)
+{
+    return cluster_metadata(cluster.nodes[WITNESS]->cluster);
+}
+
+static void create_single(struct single *s)
+{
+    create(WITNESS, "single", NODES, 1, s->id);
+    const struct partition_meta *p = metadata_topic_by_id(witness_metadata(), s->id)->partitions;
+    while (!partition_has_replica(p, RETURNING + 1))
+        p++;
+    s->partition = p->index;
+    s->raft_group_id = p->raft_group_id;
+}
+
+/* Returns the first offset of the new records. */
+static int64_t append_single(const struct single *s, const char *prefix)
+{
+    struct client c;
+    int64_t offset;
+    connect_to_leader(WITNESS, "single", s->partition, &c);
+    assert_int_equal(produce(&c, s->id, s->partition, prefix, RECORDS, -1, &offset), 0);
+    client_close(&c);
+    return offset;
+}
+
+static void assert_single_ends_with(const struct single *s, int64_t offset, const char *prefix)
+{
+    struct client c;
+    assert_int_equal(known_losses_open(witness_metadata(), NULL), 0);
+    connect_to_leader(WITNESS, "single", s->partition, &c);
+    assert_int_equal(read_back(&c, s->id, s->partition, offset, prefix), RECORDS);
+    client_close(&c);
+}
+
+/* Restarts node 3 on the directory from the shelf, or on an empty one if there is none. */
+static void switch_directory(struct single *s)
+{
+    const bool is_first = s->shelf == NULL;
+    if (is_first) {
+        s->shelf = sim_host_create(cluster.sim, "shelf");
+        sim_host_kill(s->shelf);
+    }
+
+    local_nodes_kill_node(&cluster, RETURNING);
+    sim_disk_swap(cluster.hosts[RETURNING], s->shelf);
+    if (is_first)
+        wipe(RETURNING);
+    start(RETURNING);
+    run_for(15000);
+}
+
+static const Flotilla__KnownLoss *assert_single_is_stopped(const struct single *s)
+{
+    const Flotilla__KnownLoss *loss;
+    assert_int_equal(known_losses_open(witness_metadata(), &loss), 1);
+    assert_int_equal(loss->kind, LOSS_EMPTY_REPLICA);
+    assert_int_equal(loss->raft_group_id, s->raft_group_id);
+    assert_null(consensus_group(cluster.nodes[RETURNING]->consensus, s->raft_group_id));
+    return loss;
+}
+
+static void accept_loss_of_single(const struct single *s)
+{
+    const Flotilla__KnownLoss *loss = assert_single_is_stopped(s);
+    known_loss_accept_with(cluster.nodes[WITNESS]->cluster, loss, loss);
+    run_for(5000);
+}
+
+/* Leaves node 3 on its former directory. Returns the offset of the records that only its successor has. */
+static int64_t return_after_accepted_loss(struct single *s)
+{
+    create_single(s);
+    (void)append_single(s, "former");
+    switch_directory(s);
+    accept_loss_of_single(s);
+    const int64_t offset = append_single(s, "successor");
+    switch_directory(s);
+    return offset;
+}
+
+static int64_t return_after_creation(struct single *s)
+{
+    run_for(5000);
+    switch_directory(s);
+    create_single(s);
+    const int64_t offset = append_single(s, "successor");
+    switch_directory(s);
+    return offset;
+}
+
+static void assert_acceptance_skips_offsets(struct single *s, int64_t lost_offset)
+{
+    (void)assert_single_is_stopped(s);
+    restart(RETURNING);
+    run_for(10000);
+    accept_loss_of_single(s);
+    const int64_t offset = append_single(s, "accepted");
+    assert_true(offset >= lost_offset + RECORDS);
+
+    /* The two directories have changed roles. */
+    switch_directory(s);
+    (void)assert_single_is_stopped(s);
+    switch_directory(s);
+    assert_single_ends_with(s, offset, "accepted");
+}
+
+static void assert_successor_withdraws_loss(struct single *s, int64_t offset)
+{
+    (void)assert_single_is_stopped(s);
+    switch_directory(s);
+    assert_single_ends_with(s, offset, "successor");
+}
+
+static void test_only_replica_that_successor_restarted_is_a_loss_and_skips_offsets(void **state)
+{
+    struct single s = {0};
+    (void)state;
+    assert_acceptance_skips_offsets(&s, return_after_accepted_loss(&s));
+}
+
+static void test_only_replica_that_successor_restarted_returns_with_it(void **state)
+{
+    struct single s = {0};
+    (void)state;
+    assert_successor_withdraws_loss(&s, return_after_accepted_loss(&s));
+}
+
+static void test_only_replica_that_successor_created_is_a_loss_and_skips_offsets(void **state)
+{
+    struct single s = {0};
+    (void)state;
+    assert_acceptance_skips_offsets(&s, return_after_creation(&s));
+}
+
+static void test_only_replica_that_successor_created_returns_with_it(void **state)
+{
+    struct single s = {0};
+    (void)state;
+    assert_successor_withdraws_loss(&s, return_after_creation(&s));
+}
+
 /* This test uses the real event loop, where no other activity would wake a command that waits forever. */
 static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
 {
@@ -585,6 +736,10 @@ int main(void)
         TEST(test_former_directory_does_not_vote_if_a_peer_knows_its_successor),
         TEST(test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor),
         TEST(test_former_directory_does_not_vote_in_a_partition_before_its_repair),
+        TEST(test_only_replica_that_successor_restarted_is_a_loss_and_skips_offsets),
+        TEST(test_only_replica_that_successor_restarted_returns_with_it),
+        TEST(test_only_replica_that_successor_created_is_a_loss_and_skips_offsets),
+        TEST(test_only_replica_that_successor_created_returns_with_it),
         cmocka_unit_test_setup_teardown(test_repair_commands_do_not_hang_on_idle_event_loop,
                                         local_nodes_set_up_one, local_nodes_tear_down),
     };

@@ -44,6 +44,17 @@ void journal_put_cut(struct journal *j, uint64_t group, struct journal_cut cut)
     (void)j, (void)group, (void)cut;
 }
 
+struct journal_holding journal_get_holding(const struct journal *j, uint64_t group)
+{
+    (void)j, (void)group;
+    return (struct journal_holding){0};
+}
+
+void journal_put_holding(struct journal *j, uint64_t group, struct journal_holding holding)
+{
+    (void)j, (void)group, (void)holding;
+}
+
 uint64_t journal_put_wiped(struct journal *j, uint64_t group)
 {
     struct consensus *node = (struct consensus *)j;
