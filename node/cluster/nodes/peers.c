@@ -161,7 +161,8 @@ static void on_expelled(void *data, int status, const char *reason)
 }
 
 /* The table may spell an address as this node's settings do, and the metadata has the member's own spelling.
- * A node whose metadata has not loaded yet has only its address book. */
+ * A node whose metadata has not loaded yet has only its address book. A new core has neither, and
+ * cannot object: the founders from which it gets them may have no generation yet. */
 static bool may_start_empty_at(void *data, uint32_t node_id, const char *host, uint32_t port)
 {
     const struct cluster *c = data;
@@ -171,7 +172,7 @@ static bool may_start_empty_at(void *data, uint32_t node_id, const char *host, u
     if (peer != NULL && strcasecmp(peer->host, host) == 0 && peer->port == port)
         return true;
     if (m == NULL || metadata_version(m) == 0)
-        return !c->tracking.has_book;
+        return !c->tracking.has_book || (core_of_node(c->self.id) != 0 && peer == NULL);
 
     const Flotilla__NodeRecord *node = metadata_node(m, node_id);
     return node == NULL || !node_has_registered(node) ||
