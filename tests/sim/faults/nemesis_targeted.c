@@ -109,25 +109,28 @@ bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
     return true;
 }
 
-static void find_small_move(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+static void find_fragile_move(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     const struct partition_meta *meta = NULL;
     unsigned voters, replicas;
     (void)p;
     raft_group_voters(g, &voters);
-    raft_group_replicas(g, &replicas);
+    const uint32_t *ids = raft_group_replicas(g, &replicas);
     metadata_topic_by_group(cluster_newest_metadata(node->cluster), raft_group_id(g), &meta);
     *(bool *)data |= voters < 3 && (replicas > voters || (meta != NULL && meta->move != NULL));
+
+    for (unsigned i = 0; i < replicas; i++)
+        *(bool *)data |= ids[i] != node->id && host_of_node(ids[i]) == host_of_node(node->id);
 }
 
 /* Returns true if the host has a replica of a Raft group that has fewer than three voters and is changing its
- * members. Only the operator can recover such a group from the loss of a voter's data. */
-static bool has_small_move(const struct sim_node *host)
+ * members, or one that moves between two of its cores (decision 150). Only the operator can recover such a group from the loss of a voter's data. */
+static bool has_fragile_move(const struct sim_node *host)
 {
     bool found = false;
     CLUSTER_FOR_EACH_NODE (node, host->cluster)
         if (node->host == host->host && cluster_node_is_up(node))
-            cluster_each_group(node, find_small_move, &found);
+            cluster_each_group(node, find_fragile_move, &found);
     return found;
 }
 
@@ -259,7 +262,7 @@ void nemesis_step_targeted_fault(struct nemesis *n)
         trigger_targeted_fault(n);
         a->due_ns = now_ns + REPAIR_WAIT_MS * (uint64_t)MS;
     } else if (!cluster_node_is_up(a->node) || !nemesis_all_replicas_intact(n->cluster) ||
-               (a->kind == TARGETED_WIPE && has_small_move(a->node))) {
+               (a->kind == TARGETED_WIPE && has_fragile_move(a->node))) {
         nemesis_heal_environment(n);
         *a = (struct targeted_fault){0};
     } else if ((a->kind != TARGETED_WIPE && lagging_node_leads(n)) ||
