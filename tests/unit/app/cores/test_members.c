@@ -350,7 +350,7 @@ static void test_idle_host_probes_its_disk_once_for_all_cores(void **state)
     uint64_t with_one = count_idle_syncs(w);
     restart(&w->at[3], 4);
     RUN_UNTIL(w, is_settled(w));
-    run_ms(w, 15000);
+    run_ms(w, 60000); /* Each core saves its own new generation, and then those of its peers. */
     assert_true(count_idle_syncs(w) < 2 * with_one);
 }
 
