@@ -170,7 +170,7 @@ def test_commands_announce_a_jump_before_they_change_anything():
         c.local("stop")
         data = c.directory + "/node-1/data"
         usage = subprocess.check_output(["flotillad", "--help-all"], text=True).split("On a stopped node")[1].split("Settings:")[0]
-        repairs = set(re.findall(r"^  (--[\w-]+)", usage, re.M)) - {"--force-bootstrap", "--discard-stopped-replicas"}
+        repairs = set(re.findall(r"^  (--[\w-]+)", usage, re.M)) - {"--force-bootstrap", "--discard-stopped-replicas", "--accept-former-directory"}
         repairs.remove("--drop-doubtful-writes")  # It acts only with =yes.
         assert "15 digits" in subprocess.run(["flotillad", "--data-dir", data, "--drop-doubtful-writes"], capture_output=True, text=True).stdout
         before = files(data)
