@@ -1,9 +1,12 @@
-/* Looks up error names, texts and classes, and translates errno values. */
+/* Looks up error names, texts and classes, translates errno values, and formats errors. */
 #include "proto/error.h"
 #include "proto/util/lower_name.h"
+#include "proto/util/memory.h"
 #include <errno.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct error_entry {
     int code;
@@ -160,4 +163,111 @@ int error_from_errno(int errnum)
     default:
         return error_from_network_errno(abs(errnum));
     }
+}
+
+/* ---- an error with its details ---- */
+
+/* Stores the concatenation of three texts, which may point into the message. */
+static void store_message(struct error *error, const char *first, const char *second, const char *third)
+{
+    char text[ERROR_MESSAGE_SIZE + 1];
+    size_t size = 0;
+    const char *parts[] = {first, second, third};
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        size_t part_size = strnlen(parts[i], ERROR_MESSAGE_SIZE - size);
+        memcpy(text + size, parts[i], part_size);
+        size += part_size;
+    }
+
+    /* The first byte that does not fit shows whether the cut would split a character. */
+    if (size == ERROR_MESSAGE_SIZE) {
+        size--;
+        while (size > 0 && (text[size] & 0xc0) == 0x80)
+            size--;
+    }
+
+    memcpy(error->message, text, size);
+    error->message[size] = '\0';
+}
+
+void error_clear(struct error *error)
+{
+    (void)error_set_code(error, 0);
+}
+
+int error_set_code(struct error *error, int code)
+{
+    if (error != NULL) {
+        error->code = code;
+        error->may_quote_secret = false;
+        error->may_quote_message = false;
+        error->message[0] = '\0';
+    }
+    return code;
+}
+
+int error_vset(struct error *error, int code, const char *format, va_list arguments)
+{
+    char text[ERROR_MESSAGE_SIZE + 1];
+    if (error == NULL)
+        return code;
+
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    (void)error_set_code(error, code);
+    store_message(error, text, "", "");
+    return code;
+}
+
+int error_set(struct error *error, int code, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)error_vset(error, code, format, arguments);
+    va_end(arguments);
+    return code;
+}
+
+void error_wrap(struct error *error, const char *format, ...)
+{
+    char context[ERROR_MESSAGE_SIZE + 1];
+    va_list arguments;
+    if (error == NULL)
+        return;
+
+    va_start(arguments, format);
+    (void)vsnprintf(context, sizeof context, format, arguments);
+    va_end(arguments);
+    store_message(error, context, ": ", error_describe(error));
+}
+
+void error_append(struct error *error, const char *format, ...)
+{
+    char addition[ERROR_MESSAGE_SIZE + 1];
+    va_list arguments;
+    if (error == NULL)
+        return;
+
+    va_start(arguments, format);
+    (void)vsnprintf(addition, sizeof addition, format, arguments);
+    va_end(arguments);
+    store_message(error, error_describe(error), addition, "");
+}
+
+int error_copy(struct error *to, const struct error *from)
+{
+    if (to != NULL)
+        memmove(to, from, offsetof(struct error, message) + strlen(from->message) + 1);
+    return from->code;
+}
+
+struct error *error_clone(const struct error *error)
+{
+    struct error *copy = memory_alloc(sizeof *copy);
+    (void)error_copy(copy, error);
+    return copy;
+}
+
+const char *error_describe(const struct error *error)
+{
+    return error->message[0] != '\0' ? error->message : error_text(error->code);
 }

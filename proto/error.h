@@ -11,6 +11,9 @@
 #ifndef PROTO_ERROR_H
 #define PROTO_ERROR_H
 
+#include <stdarg.h>
+#include <stdbool.h>
+
 #ifdef __cplusplus
 extern "C" {
 #endif
@@ -164,6 +167,48 @@ const char *error_text(int code);
 enum error_class error_class_of(int code);
 /* Returns the error code for a positive errno value or a negative libuv error, and 0 for 0. */
 int error_from_errno(int errnum);
+
+/* ---- an error with its details ---- */
+
+enum { ERROR_MESSAGE_SIZE = 1500 };
+
+/* A function that can explain its failure takes `struct error *error` as its last parameter, fills it only
+ * when it fails, and returns the same code. The pointer may be NULL. Callers decide by the code and the
+ * flags, never by the text.
+ *
+ * A zeroed struct is no error. It owns no memory, but it is large: an object that exists for each message,
+ * partition or connection keeps a pointer from error_clone instead. */
+struct error {
+    int code;
+    bool may_quote_secret;  /* The message may contain a password, a key or a URL with either. */
+    bool may_quote_message; /* It may contain a part of a client's message. */
+    /* What failed, why, and what to do next; or "". Read it with error_describe. */
+    char message[ERROR_MESSAGE_SIZE];
+};
+
+#define ERROR_FORMAT(position) __attribute__((format(printf, position, position + 1)))
+
+/* The functions that take a format truncate a long message between two UTF-8 characters. Their arguments may
+ * point into the error itself. */
+
+/* Resets the code, the flags and the message, without touching the rest of the buffer. */
+void error_clear(struct error *error);
+/* Replaces the whole error, including its flags. Returns `code`, which must not be 0. */
+ERROR_FORMAT(3) int error_set(struct error *error, int code, const char *format, ...);
+__attribute__((format(printf, 3, 0))) int error_vset(struct error *error, int code, const char *format,
+                                                     va_list arguments);
+/* Like error_set, for a code that needs no details. */
+int error_set_code(struct error *error, int code);
+/* Turns the description into "CONTEXT: DESCRIPTION", and keeps the code and the flags. */
+ERROR_FORMAT(2) void error_wrap(struct error *error, const char *format, ...);
+/* Adds text, such as advice, to the end of the description. */
+ERROR_FORMAT(2) void error_append(struct error *error, const char *format, ...);
+/* Copies `from`, which must not be NULL, and returns its code. */
+int error_copy(struct error *to, const struct error *from);
+/* Returns a copy, which the caller frees with free(). Aborts if memory is exhausted. */
+struct error *error_clone(const struct error *error);
+/* Returns the message, or the code's text if there is none, so the result is never empty. */
+const char *error_describe(const struct error *error);
 
 #ifdef __cplusplus
 }

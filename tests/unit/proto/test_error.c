@@ -122,10 +122,54 @@ static void test_no_failure_of_a_file_system_is_an_internal_error(void **state)
     }
 }
 
+static void test_error_without_message_is_described_by_its_code(void **state)
+{
+    struct error error = {0};
+    (void)state;
+    assert_int_equal(error_set(&error, ERR_IO, "%s", ""), ERR_IO);
+    assert_string_equal(error_describe(&error), error_text(ERR_IO));
+
+    error_wrap(&error, "cannot read %s", "a");
+    assert_string_equal(error_describe(&error), "cannot read a: input/output error");
+    assert_int_equal(error_set(NULL, ERR_IO, "ignored"), ERR_IO);
+}
+
+static void test_flags_follow_the_text_that_they_describe(void **state)
+{
+    struct error error, copy;
+    (void)state;
+    error_set(&error, ERR_INVALID_ARGUMENT, "bad URL");
+    error.may_quote_secret = true;
+    error_wrap(&error, "webhook");
+    error_append(&error, "; correct it");
+    assert_int_equal(error_copy(&copy, &error), ERR_INVALID_ARGUMENT);
+    assert_true(copy.may_quote_secret);
+    assert_string_equal(copy.message, "webhook: bad URL; correct it");
+
+    error_set(&copy, ERR_IO, "<%.7s>", copy.message);
+    assert_false(copy.may_quote_secret);
+    assert_string_equal(copy.message, "<webhook>");
+}
+
+static void test_long_message_is_truncated_between_characters(void **state)
+{
+    static const size_t kept[] = {ERROR_MESSAGE_SIZE - 1, ERROR_MESSAGE_SIZE - 3, ERROR_MESSAGE_SIZE - 2,
+                                  ERROR_MESSAGE_SIZE - 1};
+    struct error error;
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        error_set(&error, ERR_IO, "%*s\xe2\x82\xac", ERROR_MESSAGE_SIZE - 4 + i, "");
+        assert_int_equal(strlen(error.message), kept[i]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_failure_of_a_file_system_is_an_internal_error),
+        cmocka_unit_test(test_error_without_message_is_described_by_its_code),
+        cmocka_unit_test(test_flags_follow_the_text_that_they_describe),
+        cmocka_unit_test(test_long_message_is_truncated_between_characters),
         cmocka_unit_test(test_error_names_and_codes_are_unique),
         cmocka_unit_test(test_code_of_later_version_has_class_of_its_range),
         cmocka_unit_test(test_error_name_is_lowercase_table_name),
