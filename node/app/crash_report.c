@@ -1,5 +1,6 @@
 /* Reports the signals and the calls of exit() that end the process. See crash_report.h. */
 #include "node/app/crash_report.h"
+#include "node/base/state_machine.h"
 #include "proto/util/log_output.h"
 #include "proto/version.h"
 #include <dlfcn.h>
@@ -76,6 +77,7 @@ static void print_trace(void)
     int count = backtrace(frames, FRAMES_MAX);
     for (int i = 0; i < count && log_output_wait(STDERR_FILENO, LOG_FATAL_WAIT_MS); i++)
         backtrace_symbols_fd(&frames[i], 1, STDERR_FILENO);
+    sm_dump_recent(STDERR_FILENO);
 }
 
 /* Uses one write, so that the output of another thread cannot split the line. */

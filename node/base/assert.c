@@ -1,6 +1,7 @@
 /* Reports failed assertions and tracks the loggers whose recent lines are dumped. */
 #include "node/base/assert.h"
 #include "node/base/logger.h"
+#include "node/base/state_machine.h"
 #include "proto/node_id.h"
 #include "proto/util/log_output.h"
 #include <pthread.h>
@@ -60,5 +61,6 @@ void assert_failed(const char *expression, const char *file, int line, const cha
      * worker has none of its own. */
     if (!dump_loggers(true))
         dump_loggers(false);
+    sm_dump_recent(STDERR_FILENO);
     abort();
 }

@@ -48,6 +48,10 @@ void sm_init(struct state_machine *m, const struct sm_type *type);
  * both states, if the table does not allow the transition. */
 void sm_move(struct state_machine *m, unsigned state);
 
+/* Writes the calling thread's last transitions to `fd`, oldest first, and forgets them, so that a failed
+ * assertion and the resulting signal report them only once. Safe in a signal handler. */
+void sm_dump_recent(int fd);
+
 static inline bool sm_is(const struct state_machine *m, unsigned state)
 {
     return m->state == state;

@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-exceptions='^node/(app/crash_report|base/assert|consensus/libraft/heap)\.c:|static parse_function '
+exceptions='^node/(app/crash_report|base/(assert|state_machine)|consensus/libraft/heap)\.c:|static parse_function '
 variable='^\s*(static|_Thread_local) [^(=]*(=|;)|^static struct \{'
 constant='static (const|inline|constexpr) |\bconst \w+(\[[^]]*\])* *(=|;)'
 unsafe='\b(strtok|localtime|gmtime|asctime|ctime|rand|srand|srandom|drand48|setenv|putenv|unsetenv|setlocale|inet_ntoa|gethostbyname'

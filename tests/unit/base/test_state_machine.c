@@ -5,6 +5,8 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -66,11 +68,36 @@ static void test_broken_invariant_aborts(void **state)
     assert_true(aborts(1, OPEN, CLOSED));
 }
 
+static void test_dump_shows_the_last_transitions_once(void **state)
+{
+    char text[8192] = "", last[80];
+    int ends[2];
+    struct file f = {0};
+    (void)state;
+    for (int i = 0; i < 100; i++) {
+        sm_init(&f.sm, &file_type);
+        sm_move(&f.sm, i < 99 ? CLOSED : OPEN);
+    }
+
+    assert_int_equal(pipe(ends), 0);
+    sm_dump_recent(ends[1]);
+    sm_dump_recent(ends[1]);
+    ssize_t size = read(ends[0], text, sizeof text - 1);
+    close(ends[0]);
+    close(ends[1]);
+
+    int last_size = snprintf(last, sizeof last, "0x%012lx file: opening -> open\n", (unsigned long)&f.sm);
+    assert_string_equal(text + size - last_size, last);
+    assert_ptr_equal(strstr(text, last), text + size - last_size);
+    assert_non_null(strstr(text, "file: opening -> closed\n"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_the_transitions_of_the_table_are_allowed),
         cmocka_unit_test(test_broken_invariant_aborts),
+        cmocka_unit_test(test_dump_shows_the_last_transitions_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
