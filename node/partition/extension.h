@@ -1,5 +1,5 @@
 /* The partition extension: a second state machine on every replica of the topics that are not internal. The
- * queue layer is its only user (node/queue/log/partition_log.c).
+ * queue layer is its only user (node/queue/partition_log.c).
  *
  * An extension keeps its state in the partition's own log, as state entries (raft_group_propose_state), and
  * in the partition's snapshot. Unlike with a partition_state_machine, clients still write to the topic, and

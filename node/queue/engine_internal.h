@@ -3,6 +3,7 @@
 #define QUEUE_ENGINE_INTERNAL_H
 
 #include "node/queue/dedup/dedup.h"
+#include "node/queue/engine.h"
 #include "node/queue/leader/leader.h"
 
 struct queue_engine {

@@ -12,7 +12,7 @@
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/queue/log/memory_log.h"
-#include "node/queue/log/partition_log.h"
+#include "node/queue/partition_log.h"
 #include "node/queue/runtime.h"
 #include <limits.h>
 
@@ -20,12 +20,12 @@ struct running_engine {
     uint64_t log_id;
     struct queue_log *log;
     struct queue_engine *engine;
-    uint64_t read_generation;  /* The generation of the runtime in which it last read all definitions. */
+    uint64_t read_generation; /* The generation of the runtime in which it last read all definitions. */
     struct list series;
-    struct list refresh_node;  /* In one of the lists of struct runtime_metrics, while it leads queues. */
-    bool is_idle;              /* Its last refresh has put it into `idle`. */
-    bool was_active;           /* Since its last refresh. */
-    bool takes_messages;       /* See queue_runtime_takes_messages. It stays true. */
+    struct list refresh_node; /* In one of the lists of struct runtime_metrics, while it leads queues. */
+    bool is_idle;             /* Its last refresh has put it into `idle`. */
+    bool was_active;          /* Since its last refresh. */
+    bool takes_messages;      /* See queue_runtime_takes_messages. It stays true. */
     UT_hash_handle hh;
 };
 
@@ -36,7 +36,7 @@ struct known_queue {
     uint64_t *log_ids;
     uint32_t log_count;
     struct dead_letter_target *dead_letter_target; /* May be NULL. */
-    bool is_ending;           /* This process has asked for its deletion. */
+    bool is_ending;                                /* This process has asked for its deletion. */
     uint64_t session_id;      /* Not 0 if it is exclusive to a session of this process. */
     bool expects_deletion;    /* This process has submitted a deletion, which may fail. */
     uint64_t found_in_use_ns; /* See struct queue_engine_runtime. */
@@ -60,7 +60,7 @@ enum runtime_request_kind {
 };
 
 struct runtime_metrics {
-    struct queue_series *series; /* Hash table, keyed by queue and partition. */
+    struct queue_series *series;                    /* Hash table, keyed by queue and partition. */
     struct dead_letter_target *dead_letter_targets; /* Hash table, keyed by virtual host and name. */
     struct list active, idle, due; /* Engines. The current refresh still has to visit those that are due. */
     uint64_t generation, moved_keys;
@@ -83,7 +83,7 @@ struct queue_runtime {
     struct metadata *no_metadata; /* Stands in for the cluster's metadata while replicas close. */
 
     struct running_engine *engines; /* Hash table, keyed by log id. */
-    struct known_queue *queues;    /* Hash table, keyed by queue id. */
+    struct known_queue *queues;     /* Hash table, keyed by queue id. */
     uint64_t generation;
     uint64_t change_cursor;           /* See metadata_read_changes. */
     struct runtime_request *requests; /* Hash table, keyed by queue id and kind. */

@@ -3,7 +3,6 @@
 #include "node/queue/runtime_internal.h"
 
 #include "node/queue/records/record_cache.h"
-#include "node/queue/replica.h"
 #include "node/queue/runtime_figures.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

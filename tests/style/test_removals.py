@@ -22,7 +22,7 @@ RULES = {
     r"(?i)QUEUE_(PURGE|CHECK)__INIT|QUEUE_FRAME__BODY_(PURGE|CHECK)\b": [REMOVAL + "survey.c"],
     r"OPERATION_(PURGE|SEEK)\b": ["queue/leader/requests.c", "queue/table/operation.h"],
     r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c", "queue/leader/sparing.c"],
-    r"stream_call_start\b": ["service/data/stream_execution.c", "queue/log/partition_log.c"],  # The second only lists.
+    r"stream_call_start\b": ["service/data/stream_execution.c", "queue/partition_log.c"],  # The second only lists.
     r"QUEUE_DOOMED, true": ["queue/leader/unused.c"],
     r"QUEUE_FRAME__BODY_SEEK\b": [REMOVAL + "survey.c"],
     r"SCAN_ACTION__SCAN_DISCARD\b": [REMOVAL + "survey.c"],

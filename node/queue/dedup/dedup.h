@@ -9,7 +9,7 @@
 #define QUEUE_DEDUP_DEDUP_H
 
 #include "node/queue/dedup/id_index.h"
-#include "node/queue/screening.h"
+#include "node/queue/stream/screening.h"
 
 enum {
     DEDUP_SWEEP_MS = 10000, /* The interval at which a log without appends checks for expired ids. */

@@ -45,7 +45,7 @@ bool run_find_more(struct served_queue *q, struct run *run);
 /* Moves the cursor past the run. The caller must then open or settle its range. */
 void run_take(struct served_queue *q, const struct run *run);
 
-/* ---- messages behind the head, for delivery/search.c ---- */
+/* ---- messages behind the head, for search.c ---- */
 
 /* Makes a run of `run->record`, which is in the ready range `open`, or else is due and in the backlog. The
  * latter needs backlog_may_open. */

@@ -1,6 +1,6 @@
-#include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/inactivity.h"
+#include "node/env/sabotage.h"
+#include "node/queue/leader/holders.h"
 #include "proto/util/units.h"
 
 enum {

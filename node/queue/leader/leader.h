@@ -8,8 +8,9 @@
 
 #include "node/env/work/pace.h"
 #include "node/queue/leader/outputs.h"
-#include "node/queue/replica.h"
-#include "node/queue/screening.h"
+#include "node/queue/leader/replica.h"
+#include "node/queue/stream/screening.h"
+#include "node/queue/table/fate.h"
 
 struct served_queue;
 
@@ -18,8 +19,8 @@ struct leader {
     struct queue_replica *replica;
     struct queue_log *log;
     uint64_t term;
-    int64_t end;         /* The queues end here: after the last proposed record, or at an open transaction. */
-    int64_t now_ms;      /* The log's time in the current pass or request. */
+    int64_t end;    /* The queues end here: after the last proposed record, or at an open transaction. */
+    int64_t now_ms; /* The log's time in the current pass or request. */
     struct env_timer time_wait; /* Runs until the node knows the cluster time. */
     /* False while the node may lack a change of the settings. They then discard no message and no queue. */
     bool has_current_settings;
@@ -54,7 +55,7 @@ struct leader {
     struct orphan_wait {
         int64_t first_id;
         uint64_t until_ns;
-    } orphans; /* Private to delivery/prepared.c. */
+    } orphans; /* Private to prepared.c. */
     bool may_have_fences;
     uint64_t fence_overdue_ns; /* Of the topic's fence. Private to fence.c. */
     bool has_new_stats;        /* It has called `stats_changed` since leader_each_stats. */

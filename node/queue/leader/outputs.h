@@ -1,10 +1,10 @@
 /* The frames that the leader sends to routers. Each waits for the commit of the operations that preceded it,
  * so a router never learns of a state that an election can undo. The frames leave in order. Only the
- * results for a reader (delivery/reader.h) and offers leave early. */
+ * results for a reader (reader.h) and offers leave early. */
 #ifndef QUEUE_LEADER_OUTPUTS_H
 #define QUEUE_LEADER_OUTPUTS_H
 
-#include "node/queue/engine.h"
+#include "node/queue/context/engine_runtime.h"
 #include "node/queue/leader/plan.h"
 #include "node/queue/records/record_cache.h"
 

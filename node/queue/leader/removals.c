@@ -1,7 +1,7 @@
-#include "node/queue/leader/backlog.h"
-#include "node/queue/leader/delivery/leases.h"
-#include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/totals.h"
 

@@ -3,17 +3,17 @@
 #include "node/consensus/raft_group.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/delivery/holders.h"
-#include "node/queue/leader/delivery/leases.h"
-#include "node/queue/leader/delivery/offset_acks.h"
-#include "node/queue/leader/delivery/reader.h"
-#include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/fence.h"
+#include "node/queue/leader/holders.h"
 #include "node/queue/leader/inactivity.h"
+#include "node/queue/leader/leases.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/offset_acks.h"
+#include "node/queue/leader/reader.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/sparing.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/suspects.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
@@ -46,7 +46,7 @@ struct leader_request {
     bool spares;
     struct sparing sparing;
     uint64_t purged;
-    bool lists_holders;        /* Of a describe. */
+    bool lists_holders; /* Of a describe. */
 };
 
 static void destroy_request(struct served_queue *q, struct leader_request *r)

@@ -1,6 +1,6 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/delivery/listing.h"
+#include "node/queue/leader/listing.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

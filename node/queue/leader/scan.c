@@ -1,6 +1,6 @@
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/delivery/dispatch.h"
+#include "node/queue/leader/dispatch.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/timer.h"

@@ -73,7 +73,7 @@ struct inactivity_state {
     uint64_t cause_version;
 };
 
-/* Private to delivery/reader.c. */
+/* Private to reader.c. */
 struct reader_state {
     bool may_be_ahead;         /* An earlier leader may have delivered more than the state shows. */
     uint64_t awaited_until_ns; /* Limit on the wait of takes for the next position. */
@@ -136,7 +136,7 @@ struct served_queue {
         int64_t end;          /* The queue's end at the start. */
         int64_t timestamp_ms; /* Of the last message that was leased for the first time, or 0. */
         uint64_t leased_ns;
-    } replay; /* See delivery/replay.h. */
+    } replay;                  /* See replay.h. */
     uint64_t stalled_since_ns; /* See is_stalled. 0 if the queue has made progress. */
     struct {
         unsigned rules; /* A bit for each rule that is not reported again before this time. */
@@ -154,7 +154,7 @@ struct served_queue {
     struct limits *limits;
     struct rate *rate;
     struct queue_failure *last_failure; /* Owned; NULL before the first failure. */
-    struct listing *listing;            /* Private to delivery/listing.c. */
+    struct listing *listing;            /* Private to listing.c. */
     struct list requests;
     size_t request_count;
     struct sorted_set receives;         /* Private to takes.c. */

@@ -1,7 +1,7 @@
 #include "node/queue/leader/timer.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/holders.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/totals.h"

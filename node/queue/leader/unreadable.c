@@ -1,7 +1,7 @@
 #include "node/queue/leader/unreadable.h"
-#include "node/queue/leader/delivery/holders.h"
-#include "node/queue/leader/delivery/takes.h"
+#include "node/queue/leader/holders.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/takes.h"
 #include "node/queue/leader/timer.h"
 #include "proto/util/units.h"
 

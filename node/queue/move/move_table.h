@@ -17,7 +17,7 @@
 #include "node/base/list.h"
 #include "node/base/state_machine.h"
 #include "node/partition/removal/offset_set.h"
-#include "node/queue/engine.h"
+#include "node/queue/context/engine_runtime.h"
 #include "node/queue/move/letter.h"
 #include "proto/queue/obstacle.h"
 #include <string.h>
@@ -149,7 +149,7 @@ struct move_table {
     struct waiting_queue *waiting;
     struct list wait_lists;
     size_t wait_list_count;
-    uint64_t waiting_runs; /* Of all wait lists. */
+    uint64_t waiting_runs;       /* Of all wait lists. */
     struct offset_set decliners; /* The ids of the queues that were asked to count a copy. */
 };
 
@@ -186,7 +186,7 @@ struct leg_assignment {
     uint64_t log_id;
     uint64_t sequence;
     bool is_advisory, reopens;
-    struct letter_delay delay; /* Only for a copy. */
+    struct letter_delay delay;                   /* Only for a copy. */
     const char *wrapping_topic, *wrapping_queue; /* The subscription whose envelope the copy gets, or NULL. */
 };
 

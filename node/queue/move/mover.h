@@ -11,7 +11,7 @@
 #ifndef QUEUE_MOVE_MOVER_H
 #define QUEUE_MOVE_MOVER_H
 
-#include "node/queue/engine.h"
+#include "node/queue/context/engine_runtime.h"
 #include "proto/queue/advisory.h"
 #include "proto/queue/death.h"
 #include "proto/queue/obstacle.h"

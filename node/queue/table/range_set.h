@@ -50,7 +50,7 @@ struct range {
     /* Leased: the holder. Otherwise the holder whose settlement ended the last lease, which distinguishes the
      * repetition of that settlement from a late one. */
     struct holder_id holder;
-    /* Leased: the transaction that has prepared the acknowledgement (leader/delivery/prepared.h), as its
+    /* Leased: the transaction that has prepared the acknowledgement (leader/prepared.h), as its
      * producer id plus 1, and its epoch. `time_ms` is then INT64_MAX. */
     uint64_t prepared_by;
     uint16_t prepared_epoch;

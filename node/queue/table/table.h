@@ -92,8 +92,8 @@ struct queue_state {
     struct sorted_set consumers; /* struct holder_id. See queue/leader/inactivity.h. */
     struct holder_id owner;      /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
-    struct holder_id reader;      /* See queue/leader/delivery/reader.h. Zeroed if there is none. */
-    struct range_set assignments; /* The consumers of keys. leader/delivery/affinity.c defines the entries. */
+    struct holder_id reader;      /* See queue/leader/reader.h. Zeroed if there is none. */
+    struct range_set assignments; /* The consumers of keys. leader/affinity.c defines the entries. */
 
     unsigned levels;
     int64_t lowest_next, highest_next; /* Private: the extremes of `next`. */

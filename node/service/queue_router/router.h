@@ -1,7 +1,7 @@
 /* The state that the parts of the queue router share. Internal to the service layer.
  *
  *      publish/ -> appender.c --+
- *      consume/ ----------------+--> log_client.c -> node/queue/link.h
+ *      consume/ ----------------+--> log_client.c -> node/queue/context/link.h
  *      transactions/ -----------+
  *      inspect/, removal/ ------+
  */
@@ -10,7 +10,7 @@
 
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
-#include "node/queue/link.h"
+#include "node/queue/context/link.h"
 #include "node/security/fair_pool.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
@@ -38,19 +38,19 @@ struct queue_router {
     uint64_t change_cursor; /* See metadata_read_changes. */
     bool is_stopped;
     struct position_saving *saving; /* Set from lease_readers_stop on. */
-    uint64_t last_id; /* The last id of a request or a holder. */
+    uint64_t last_id;               /* The last id of a request or a holder. */
 
     struct known_log *logs;       /* By log id. */
     struct log_request *requests; /* By request id. */
 
     struct list publishers;
     struct list full_publishers;
-    size_t publish_bytes; /* Memory of the messages that are not stored yet. */
+    size_t publish_bytes;    /* Memory of the messages that are not stored yet. */
     struct fair_pool copies; /* The part of that for messages with several targets, and its reservations. */
     unsigned entitled_fan_outs; /* The waiters in that pool whose users hold little of it. */
     struct placer *placer;
-    struct id_map fifo_groups;  /* Private to fifo_claim.c. */
-    struct appender *appenders; /* By log id. */
+    struct id_map fifo_groups;                /* Private to fifo_claim.c. */
+    struct appender *appenders;               /* By log id. */
     struct decline_counter *decline_counters; /* By queue id. */
     struct log_limit decline_log;
     struct claimed_name *claimed_names; /* By log id and digest. */
@@ -59,7 +59,7 @@ struct queue_router {
     struct id_lists receivers_by_queue;
     size_t receiver_count;
     struct receiver_holder *holders; /* By holder id. */
-    size_t buffered_bytes;  /* Leased messages that no frontend has taken yet. */
+    size_t buffered_bytes;           /* Leased messages that no frontend has taken yet. */
 
     struct lease_client *lease_clients; /* By queue id. */
     size_t poll_count;
@@ -88,8 +88,8 @@ struct queue_router {
         own_session; /* Reads the topics of streams, whose clients need only rights on the streams. */
     struct list stream_readers;
     struct id_lists stream_readers_by_source; /* A queue and a Raft group with the same id share a list. */
-    struct page_read *page_reads; /* By stream and offset. */
-    unsigned backlog_reads;       /* Those of them that do not wait at the end. */
+    struct page_read *page_reads;             /* By stream and offset. */
+    unsigned backlog_reads;                   /* Those of them that do not wait at the end. */
 
     struct reply_address *reply_addresses; /* By token. */
     struct reply_window *reply_windows;    /* By node id. */

@@ -6,7 +6,7 @@
 #ifndef SIM_QUEUES_HOLDERS_H
 #define SIM_QUEUES_HOLDERS_H
 
-#include "node/queue/link.h"
+#include "node/queue/context/link.h"
 #include "node/queue/table/range_set.h"
 #include "tests/sim/queues/verifier.h"
 

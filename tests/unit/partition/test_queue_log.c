@@ -1,7 +1,7 @@
-/* Tests the queue log of a partition (node/queue/log/partition_log.h) on a fake Raft group. */
+/* Tests the queue log of a partition (node/queue/partition_log.h) on a fake Raft group. */
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/internal.h"
-#include "node/queue/log/partition_log.h"
+#include "node/queue/partition_log.h"
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_partition.h"
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* Tests the queue link between simulated nodes that run only the RPC layer. */
 #include "node/base/prng.h"
-#include "node/queue/link.h"
+#include "node/queue/context/link.h"
 #include "tests/unit/rpc/helper_nodes.h"
 
 /* One node's link. It sends frames with consecutive request ids, and starts again at 1 after a reset. */

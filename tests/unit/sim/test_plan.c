@@ -1,6 +1,6 @@
 /* Tests that the simulator draws each setting and rule of a queue, and each option of a consumer, or that a
  * list below gives the reason why it does not. A new row in one of those tables fails until it does. */
-#include "node/queue/link.h"
+#include "node/queue/context/link.h"
 #include "tests/sim/exchanges/topology.h"
 #include "tests/sim/queues/plan.h"
 #include <setjmp.h>

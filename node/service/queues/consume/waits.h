@@ -1,4 +1,4 @@
-/* A receive's places in the lines of its partitions (node/queue/leader/delivery/line.h). A take puts it into
+/* A receive's places in the lines of its partitions (node/queue/leader/line.h). A take puts it into
  * a line, and this module takes it out again. A receive that is repeated keeps the same places. */
 #ifndef SERVICE_QUEUES_CONSUME_WAITS_H
 #define SERVICE_QUEUES_CONSUME_WAITS_H
