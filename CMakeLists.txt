@@ -71,9 +71,6 @@ if(FLOTILLA_PRODUCTION)
   # The programs must not depend on the directory of the build (decision 222). With DWARF 5, the assembler of Debian 12
   # records it in objects that also have LTO code, in spite of the maps. LTO compiles while it links, so both steps need them.
   set(reproducible -gdwarf-4 -ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -ffile-prefix-map=${CMAKE_BINARY_DIR}=.)
-  if(FLOTILLA_LIBRAFT_PREFIX)
-    list(APPEND reproducible -ffile-prefix-map=${FLOTILLA_LIBRAFT_PREFIX}=/usr)
-  endif()
   add_compile_options(${reproducible} -Werror=date-time)
   add_link_options(${reproducible})
   if(CMAKE_C_COMPILER_ID STREQUAL "GNU")

@@ -2,7 +2,7 @@
 FROM debian:12 AS build
 COPY packaging/build-packages.txt /
 RUN apt-get update && \
-    apt-get install -y --no-install-recommends $(cat /build-packages.txt) libraft-dev ca-certificates curl && \
+    apt-get install -y --no-install-recommends $(cat /build-packages.txt) ca-certificates curl && \
     rm -rf /var/lib/apt/lists/*
 COPY . /source
 RUN cmake -S /source -B /build -G Ninja -DFLOTILLA_PRODUCTION=ON && ninja -C /build --quiet flotilla flotillad && \

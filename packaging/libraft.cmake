@@ -1,32 +1,26 @@
-# Defines the target `libraft`: the static library of libraft 0.15 (docs/decisions/0035-libraft.md).
-set(FLOTILLA_LIBRAFT_PREFIX "" CACHE PATH "Installation prefix of libraft 0.15; empty: use the system's libraft")
+# Defines the target `libraft`, which is compiled from the unmodified source of libraft 0.15 (docs/decisions/0035-libraft.md).
+# It gets the options of the whole build, so sanitizers, coverage and link-time optimization include it.
+set(FLOTILLA_LIBRAFT_DOWNLOAD ${CMAKE_BINARY_DIR}/libraft CACHE PATH "Where packaging/libraft.sh unpacks the source of libraft")
 
-function(find_libraft)
-  if(FLOTILLA_LIBRAFT_PREFIX)
-    set(only_prefix PATHS ${FLOTILLA_LIBRAFT_PREFIX} NO_DEFAULT_PATH)
-  endif()
-  find_library(archive libraft.a NO_CACHE ${only_prefix} PATH_SUFFIXES lib/${CMAKE_LIBRARY_ARCHITECTURE} lib64 lib)
-  find_path(headers raft.h NO_CACHE ${only_prefix} PATH_SUFFIXES include)
+function(add_libraft)
+  execute_process(COMMAND ${CMAKE_SOURCE_DIR}/packaging/libraft.sh ${FLOTILLA_LIBRAFT_DOWNLOAD}
+                  OUTPUT_VARIABLE directory OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  set(FLOTILLA_LIBRAFT_SOURCE ${directory} CACHE INTERNAL "The verified source of libraft")
 
-  # Only the pkg-config file states the version. Its paths are wrong in an unpacked package, so they are not used.
-  get_filename_component(directory "${archive}" DIRECTORY)
-  if(archive AND headers AND EXISTS ${directory}/pkgconfig/raft.pc)
-    file(STRINGS ${directory}/pkgconfig/raft.pc version REGEX "^Version:")
-    string(REGEX REPLACE "^Version: *" "" version "${version}")
-    set(problem "${archive} is version ${version}")
-  else()
-    set(problem "libraft.a, raft.h or pkgconfig/raft.pc was not found")
-  endif()
-  if(NOT version MATCHES "^0\\.15\\.")
-    message(FATAL_ERROR "Flotilla needs the static library of libraft 0.15, but ${problem}. "
-                        "Other versions have a different API. Build with `./run build`, which provides the right one, "
-                        "or install https://github.com/canonical/raft at tag v0.15.0 into a directory and pass "
-                        "-DFLOTILLA_LIBRAFT_PREFIX=DIRECTORY to cmake.")
-  endif()
+  # Flotilla supplies the storage and the network, so it needs only the algorithm.
+  file(GLOB sources RELATIVE ${directory}/src ${directory}/src/*.c)
+  list(FILTER sources EXCLUDE REGEX "^(uv.*|compress|fixture|syscall)\\.c$")
+  list(TRANSFORM sources PREPEND ${directory}/src/)
 
-  add_library(libraft STATIC IMPORTED)
-  set_target_properties(libraft PROPERTIES IMPORTED_LOCATION ${archive} INTERFACE_INCLUDE_DIRECTORIES ${headers}
-                                           INTERFACE_LINK_LIBRARIES PkgConfig::LZ4)
+  add_library(libraft STATIC ${sources})
+  set_target_properties(libraft PROPERTIES OUTPUT_NAME raft)
+  target_include_directories(libraft SYSTEM PUBLIC ${directory}/include)
+  target_compile_options(libraft PRIVATE -fno-strict-aliasing -w) # Its own build has the first option. We cannot fix its warnings.
+  compile_for_both(libraft)
+  if(FLOTILLA_PRODUCTION) # The programs must not depend on the place of the source (decision 222).
+    target_compile_options(libraft PUBLIC -ffile-prefix-map=${directory}=libraft)
+    target_link_options(libraft PUBLIC -ffile-prefix-map=${directory}=libraft)
+  endif()
 endfunction()
 
-find_libraft()
+add_libraft()

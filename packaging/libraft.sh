@@ -1,72 +1,75 @@
 #!/usr/bin/env bash
-# libraft.sh DIRECTORY [MACHINE]: provides libraft 0.15 and prints its prefix, for cmake's FLOTILLA_LIBRAFT_PREFIX.
+# libraft.sh DIRECTORY: provides the source of libraft 0.15.0, and prints the directory that has it.
 #
-# Prints nothing if the system has that version. Otherwise it unpacks Debian 12's package into DIRECTORY, once. The
-# package comes from the system's Debian mirror, or from the file or URL in FLOTILLA_LIBRAFT, and must have the pinned
-# checksum. FLOTILLA_LIBRAFT may also name a directory, which is then used as the prefix.
-# MACHINE is the target of a cross build, as `uname -m` names it.
+# It unpacks an archive into DIRECTORY, once. The archive comes from the file or URL in FLOTILLA_LIBRAFT, else from the system's
+# Debian mirror, else from the upstream tag. FLOTILLA_LIBRAFT may also name a directory with the source, which is used in place.
 set -euo pipefail
 directory=$(realpath -m "$1")
 origin=${FLOTILLA_LIBRAFT:-}
-machine=${2:-$(uname -m)}
 
-case $machine in
-x86_64) package=libraft-dev_0.15.0-1_amd64.deb sha256=d0883ccee61281e1f406dcef1a6a296d6bd80f81abd725d24c704d7950ed4fcc ;;
-aarch64) package=libraft-dev_0.15.0-1_arm64.deb sha256=f9e6468465f90365b1039ea780ac4cd4705db83d708b58006afba1c9d4b4d305 ;;
-*) package="" ;;
-esac
-pool=pool/main/r/raft
+version=0.15.0
+debian_path=pool/main/r/raft/raft_$version.orig.tar.gz
+upstream=https://github.com/canonical/raft/archive/refs/tags/v$version.tar.gz
+# The checksum covers the files that the build uses, because two archives of the same source can differ.
+checksum=e2d4c66b2f71570ce8744e08a3cc4c3ea6754cdb435df1027f0f609d6f155ed5
 
 fail() {
-    echo "Flotilla needs libraft 0.15, but $1. Do one of the following:"
-    [ -z "$package" ] || cat <<TEXT
-  - Download $package (directory $pool of any Debian mirror or archive),
-    and set FLOTILLA_LIBRAFT to the file or to its URL. The package works on any distribution with glibc.
-TEXT
-    cat <<TEXT
-  - Install https://github.com/canonical/raft at tag v0.15.0 into a directory, and set FLOTILLA_LIBRAFT to that directory.
-  - Use the self-contained archive or the container image instead of building here: see docker/README.md.
+    cat >&2 <<TEXT
+Flotilla needs the source of libraft $version, but $1.
+Download $upstream
+or $debian_path of a Debian mirror, and set FLOTILLA_LIBRAFT to the file, its URL or the unpacked directory.
+Or use the self-contained archive or the container image instead of building here: see docker/README.md.
 TEXT
     exit 1
-} >&2
-
-system_has_it() {
-    [ "$machine" = "$(uname -m)" ] || return 1
-    [[ $(pkg-config --modversion raft 2>/dev/null) == 0.15.* ]] && [ -f "$(pkg-config --variable=libdir raft)/libraft.a" ]
 }
+
+# has_checksum DIRECTORY
+has_checksum() {
+    local found
+    found=$(cd "$1" && find LICENSE include src ! -type d -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum) || return 1
+    [ "$found" = "$checksum  -" ]
+} 2>/dev/null
 
 # download URL FILE. apt's helper uses the system's proxies and credentials, and changes none of apt's state.
 download() {
+    echo "downloading libraft $version" >&2
     if [ -x /usr/lib/apt/apt-helper ]; then
-        /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User="$(id -un)" download-file "$1" "$2"
+        /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User="$(id -un)" download-file "$1" "$2" >&2
     else
         curl --fail --silent --show-error --location --output "$2" "$1"
     fi
 }
 
-unpack() {
-    [ -n "$package" ] || fail "no package is pinned for $machine"
-    if [ -z "$origin" ]; then
-        origin=$("$(dirname "$0")/debian_mirror.sh")/$pool/$package ||
-            fail "this system has neither that version nor a Debian mirror"
+# fetch FILE
+fetch() {
+    local mirror
+    if [[ $origin == *:/* ]]; then
+        download "$origin" "$1" || fail "the download of $origin failed"
+    elif [ -n "$origin" ]; then
+        cp "$origin" "$1" || fail "$origin cannot be read"
+    elif ! mirror=$("$(dirname "$0")/debian_mirror.sh") || ! download "$mirror/$debian_path" "$1"; then
+        download "$upstream" "$1" || fail "neither a Debian mirror nor the upstream tag could be reached"
     fi
+}
+
+unpack() {
     mkdir -p "$(dirname "$directory")"
     work=$(mktemp -d "$directory.XXXXXX")
     trap 'rm -rf "$work"' EXIT
-    echo "unpacking $package into $directory" >&2
-    case $origin in
-    *:/*) download "$origin" "$work/$package" >&2 || fail "the download of $origin failed" ;;
-    *) cp "$origin" "$work/$package" || fail "$origin cannot be read" ;;
-    esac
-    [ "$(sha256sum <"$work/$package")" = "$sha256  -" ] || fail "$origin does not have the SHA-256 checksum $sha256"
-    mkdir "$work/root"
-    ar p "$work/$package" data.tar.xz | tar -xJ -C "$work/root"
-    mv -T "$work/root" "$directory"
+    fetch "$work/archive"
+
+    mkdir "$work/source"
+    tar -C "$work/source" --strip-components=1 --no-same-owner -xf "$work/archive" || fail "${origin:-the download} is not an archive"
+    has_checksum "$work/source" || fail "${origin:-the download} has other content"
+
+    rm -rf "$directory"
+    mv -T "$work/source" "$directory"
 }
 
 if [ -d "$origin" ]; then
+    has_checksum "$origin" || fail "$origin has other content"
     realpath "$origin"
-elif [ -n "$origin" ] || ! system_has_it; then
-    [ -d "$directory" ] || unpack
-    echo "$directory/usr"
+else
+    has_checksum "$directory" || unpack
+    echo "$directory"
 fi

@@ -38,9 +38,4 @@ pack() {
 cached() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt"; }
 
 # libraft_license BUILD_DIR: prints the path of the license.
-libraft_license() {
-    local prefix
-    prefix=$(cached "$1" FLOTILLA_LIBRAFT_PREFIX)
-    ls "${prefix:-/usr}/share/doc/libraft-dev/copyright" ||
-        die "libraft's license was not found; build with Debian 12's package (see ./run help)"
-}
+libraft_license() { echo "$(cached "$1" FLOTILLA_LIBRAFT_SOURCE)/LICENSE"; }

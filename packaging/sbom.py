@@ -41,9 +41,10 @@ def debian_component(use, name, version, architecture, source, source_version, v
 
 
 def libraft():
-    """Describes the package that libraft.sh pins. On other systems than Debian 12, dpkg does not know it."""
-    version = re.search(r"libraft-dev_([^_]+)_", Path(__file__).with_name("libraft.sh").read_text())[1]
-    return debian_component("linked statically", "libraft-dev", version, query("dpkg")[2], "raft", version, "debian", "12")
+    """Describes the source that libraft.sh pins."""
+    version = re.search(r"^version=(.+)$", Path(__file__).with_name("libraft.sh").read_text(), re.M)[1]
+    return component("libraft", version, f"pkg:github/canonical/raft@{version}", licenses=[{"expression": LICENSES["raft"]}],
+                     properties=properties(use="compiled in"))
 
 
 def npm_components(package):

@@ -728,7 +728,7 @@ foreach(baseline ${baselines})
 endforeach()
 
 set(INSTALLED ${PROGRAMS} flotilla_shared flotilla_static completions)
-foreach(name chart debian image install libraft)
+foreach(name apt_lock chart debian image install libraft)
   test(packaging/${name} NEEDS ${INSTALLED} COMMAND packaging/test_${name}.sh ${BUILD})
 endforeach()
 foreach(name kubernetes three_hosts)

@@ -44,7 +44,7 @@ def write_report(jobs):
     print(f"writing {REPORT}/index.html", file=sys.stderr)
     shutil.rmtree(REPORT, ignore_errors=True)
     REPORT.mkdir()
-    if not run("gcovr", "-j", str(jobs), "--root", ROOT, "--filter", f"{ROOT}/(node|proto|schema|client)/",
+    if not run("gcovr", "-j", str(jobs), "--root", ROOT, "--filter", f"{ROOT}/(node|proto|schema|client|build/libraft)/",
                "--exclude-throw-branches", "--exclude-branches-by-pattern", r"\s*ASSERT\(.*",
                "--html-details", REPORT / "index.html", "--no-html-details-syntax-highlighting",
                "--json-summary", REPORT / "summary.json", "CMakeFiles", "schema"):
@@ -56,7 +56,7 @@ def by_layer(files):
     layers = collections.defaultdict(collections.Counter)
     for file in files:
         folders = pathlib.Path(file["filename"]).parent.parts
-        layer = "/".join(folders[:2]) if folders[0] in ("node", "client") else folders[0]
+        layer = "/".join(folders[:2]) if folders[0] in ("node", "client") else folders[0].replace("build", "libraft")
         for name in (layer, "total"):
             layers[name].update({figure: file[key] for figure, key in FIGURES.items()})
     return [{"layer": name, **layers[name]} for name in sorted(layers)]

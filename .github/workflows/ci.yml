@@ -53,6 +53,14 @@ jobs:
           name: results-${{ github.job }}-${{ strategy.job-index }}
           path: build/results
 
+  ubuntu:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - *checkout
+      - run: ./run demo
+
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04

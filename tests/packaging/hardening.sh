@@ -11,7 +11,7 @@ missing_hardening() {
     grep -q 'GNU_STACK.* RW ' <<<"$elf" || echo noexecstack
     grep -q __stack_chk_fail <<<"$elf" && grep -q -- -fstack-protector-strong <<<"$elf" || echo stack-protector
     grep -q -- -fstack-clash-protection <<<"$elf" || echo stack-clash
-    grep -q __explicit_bzero_chk <<<"$elf" || echo fortify # Debian's libraft brings other checked functions.
+    grep -q __explicit_bzero_chk <<<"$elf" || echo fortify
 }
 
 # check_hardening BUILD_DIR FILE...

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# test_debian_13.sh [BUILD_DIR]: runs `./run demo` on a copy of the sources in a minimal Debian 13 system, whose own libraft
-# is incompatible. Needs root and debootstrap. The build directory is not used.
+# test_debian_13.sh [BUILD_DIR]: runs `./run demo` on a copy of the sources in a minimal Debian 13 system.
+# Needs root and debootstrap. The build directory is not used.
 # DEBIAN_13_ROOT=DIRECTORY keeps the system in that directory, so that the next run only builds what has changed.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"

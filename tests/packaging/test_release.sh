@@ -67,6 +67,6 @@ for package in "${packages[@]}" libraft; do
     grep -qF "doc/$package/copyright" release/LICENSES.txt || fail "the license of $package is missing"
 done
 check_sbom() { "$source/build/cyclonedx/bin/python" "$source/tests/packaging/check_sbom.py" "$1" "$version" "${@:2}"; }
-check_sbom release/*.cdx.json "${packages[@]}" libraft-dev chart.js @kurkle/color marked
+check_sbom release/*.cdx.json "${packages[@]}" libraft chart.js @kurkle/color marked
 sed 's/"library"/"no such type"/' release/*.cdx.json >invalid.json
 fails_with 'no such type' check_sbom invalid.json
