@@ -3,10 +3,10 @@
  * node writes the same bytes. A replica is complete once the journal has that snapshot; any other starts
  * over. The first replica of a partition also duplicates its remote objects before that. */
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/reader.h"
 #include "node/archive/clone/internal.h"
 #include "node/archive/clone/replay.h"
 #include "node/archive/remote/inheritance.h"
-#include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/recovery/loss.h"

@@ -1,9 +1,9 @@
 /* Finds the restore point of a clone. If the newest one lacks the name, it searches backwards, first restore
  * point by restore point and then in doubling steps, and bisects, to report when the name was deleted. */
 #include "node/archive/catalog/history.h"
+#include "node/archive/catalog/reader.h"
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/clone/internal.h"
-#include "node/archive/restore/reader.h"
 #include "node/cluster/cluster.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

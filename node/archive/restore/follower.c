@@ -6,9 +6,9 @@
  * A standby's pass ends after the fill. A seal holds for one version of the host's metadata. The switch is
  * conditional on that version, so a node that sees a later one knows that it may unseal. */
 #include "node/archive/catalog/fetch.h"
+#include "node/archive/catalog/reader.h"
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
-#include "node/archive/restore/reader.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/upgrade/automatic.h"

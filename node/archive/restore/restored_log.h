@@ -3,8 +3,8 @@
 #ifndef ARCHIVE_RESTORE_RESTORED_LOG_H
 #define ARCHIVE_RESTORE_RESTORED_LOG_H
 
+#include "node/archive/catalog/reader.h"
 #include "node/archive/restore/filler.h"
-#include "node/archive/restore/reader.h"
 
 struct restored_log {
     struct fill_target target;

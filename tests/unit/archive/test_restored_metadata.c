@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "node/app/node_internal.h"
-#include "node/archive/restore/reader.h"
+#include "node/archive/catalog/reader.h"
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"

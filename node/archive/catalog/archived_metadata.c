@@ -1,6 +1,6 @@
 /* Replays the archived metadata log (reader.h). */
 #include "node/archive/catalog/fetch.h"
-#include "node/archive/restore/reader.h"
+#include "node/archive/catalog/reader.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/env/thresholds.h"

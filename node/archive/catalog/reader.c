@@ -4,7 +4,7 @@
  * Objects are mostly needed in the order of their cuts. A snapshot or a rewritten extent, however, is newer
  * than the extents after it. It is fetched just before the oldest of those, so that its group does not miss
  * the fetch that the other groups share. */
-#include "node/archive/restore/reader.h"
+#include "node/archive/catalog/reader.h"
 #include "node/archive/catalog/fetch.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

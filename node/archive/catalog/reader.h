@@ -1,8 +1,8 @@
 /* Downloads the snapshots and entries of many Raft groups, and delivers each group's in order. Groups share
  * objects, so it reads object by object and ahead of its consumer, with a limit on the bytes in memory. All
  * functions and callbacks run on the event loop. */
-#ifndef ARCHIVE_RESTORE_READER_H
-#define ARCHIVE_RESTORE_READER_H
+#ifndef ARCHIVE_CATALOG_READER_H
+#define ARCHIVE_CATALOG_READER_H
 
 #include "node/archive/catalog/catalog.h"
 
