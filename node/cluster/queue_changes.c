@@ -71,7 +71,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     struct queue_settings settings;
     create.queue = &record;
     create.has_share = op->requester != NULL;
-    if (queue_settings_parse(&settings, spec->settings, spec->setting_count, NULL, 0) == 0 &&
+    if (queue_settings_parse(&settings, spec->settings, spec->setting_count, NULL) == 0 &&
         settings.topic == NULL && !settings.is_stream && spec->owner.node_id == 0) {
         create.partitions = settings.partitions;
         create.replicas = settings.replicas;

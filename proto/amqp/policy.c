@@ -197,7 +197,12 @@ static bool is_valid(json_t *settings, const char *pattern, bool is_operator, ch
     struct policy p = policy_of(settings, set);
     p.is_operator = is_operator;
     p.pattern = pattern;
-    return policy_check(&p, reason, POLICY_REASON_SIZE) == 0;
+
+    struct error error;
+    if (policy_check(&p, NULL, &error) == 0)
+        return true;
+    snprintf(reason, POLICY_REASON_SIZE, "%.*s", POLICY_REASON_SIZE - 1, error_describe(&error));
+    return false;
 }
 
 /* RabbitMQ drops a message at its delivery-limit, and has no wait between the attempts. */
@@ -492,7 +497,7 @@ json_t *rabbitmq_altered_settings(const void *declaration, size_t size, const st
     struct queue_settings declared;
     const struct queue_setting_key *key;
     bool is_valid = amqp_plan_queue_json(&plan, queue, &error) &&
-                    queue_settings_parse(&declared, plan.settings, plan.setting_count, NULL, 0) == 0;
+                    queue_settings_parse(&declared, plan.settings, plan.setting_count, NULL) == 0;
     for (size_t i = 0; is_valid && (key = queue_setting_key(i)) != NULL; i++)
         if (!queue_settings_agree(&declared, own, key->name) && policy_allows_setting(key->name, false))
             json_array_append_new(names, json_string(key->name));

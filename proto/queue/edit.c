@@ -192,26 +192,26 @@ static void begin_history(struct edited *e, const struct edit_entry *entry)
     push(&e->history, header_of(HEADER_EDIT, e->entry.data, e->entry.size));
 }
 
-#define REJECT(status, ...) (snprintf(reason, reason_size, __VA_ARGS__), status)
 #define SEND_INSTEAD        "send a corrected message, and purge the dead letter"
 
-static int check_request(const struct record *original, const struct record *changes, char *reason,
-                         size_t reason_size)
+static int check_request(const struct record *original, const struct record *changes, struct error *error)
 {
     size_t edits = 0;
     for (size_t i = 0; i < changes->header_count; i++)
         if (changes->headers[i].key_size == 0 || message_header_is_reserved(&changes->headers[i]))
-            return REJECT(
-                ERR_INVALID_ARGUMENT,
+            return error_set(
+                error, ERR_INVALID_ARGUMENT,
                 "the name of an edited header must not be empty or begin with " HEADER_RESERVED_PREFIX);
     for (size_t i = 0; i < original->header_count; i++)
         edits += message_header_has_name(&original->headers[i], HEADER_EDIT);
     if (edits >= EDITS_MAX)
-        return REJECT(ERR_TOO_LARGE,
-                      "the message has been edited %d times, which is the limit; " SEND_INSTEAD, EDITS_MAX);
+        return error_set(error, ERR_TOO_LARGE,
+                         "the message has been edited %d times, which is the limit; " SEND_INSTEAD,
+                         EDITS_MAX);
     if ((original->header_count + changes->header_count) * changes->header_count > COMPARISONS_MAX ||
         (changes->header_count > 0 && original->header_count * original->header_count > COMPARISONS_MAX))
-        return REJECT(ERR_TOO_LARGE, "the message has too many headers to edit them; " SEND_INSTEAD);
+        return error_set(error, ERR_TOO_LARGE,
+                         "the message has too many headers to edit them; " SEND_INSTEAD);
     return 0;
 }
 
@@ -279,7 +279,7 @@ static const char *convert(int letter, struct record_header *change, unsigned ch
 
 /* Replaces the headers of `changes` with copies that have the types of the original's headers. */
 static int convert_headers(struct edited *e, const struct record *original, struct record *changes,
-                           char *reason, size_t reason_size)
+                           struct error *error)
 {
     bool has_table;
     const struct record_header *types = find_types(original, &has_table);
@@ -301,9 +301,9 @@ static int convert_headers(struct edited *e, const struct record *original, stru
         size_t at = (size_t)(change - copies);
         const char *need = convert(letter, &copies[at], e->numbers.data + at * NUMBER_SIZE);
         if (need != NULL)
-            return REJECT(ERR_INVALID_ARGUMENT,
-                          "the header '%.*s' has the AMQP type %c, so its value must be %s",
-                          (int)(h->key_size < 64 ? h->key_size : 64), h->key, letter, need);
+            return error_set(error, ERR_INVALID_ARGUMENT,
+                             "the header '%.*s' has the AMQP type %c, so its value must be %s",
+                             (int)(h->key_size < 64 ? h->key_size : 64), h->key, letter, need);
     }
     return 0;
 }
@@ -311,12 +311,12 @@ static int convert_headers(struct edited *e, const struct record *original, stru
 /* ---- the edit ---- */
 
 int edit_apply(struct edited *e, const struct record *original, const struct record *changes,
-               const struct edit_entry *entry, char *reason, size_t reason_size)
+               const struct edit_entry *entry, struct error *error)
 {
     struct record typed = *changes;
-    int status = check_request(original, changes, reason, reason_size);
+    int status = check_request(original, changes, error);
     if (status == 0)
-        status = convert_headers(e, original, &typed, reason, reason_size);
+        status = convert_headers(e, original, &typed, error);
     if (status != 0)
         return status;
     struct record *r = &e->record;
@@ -331,15 +331,17 @@ int edit_apply(struct edited *e, const struct record *original, const struct rec
     r->header_count = e->headers.size / sizeof(*r->headers);
 
     if (!e->has_new_body && !e->has_new_key && e->changed_headers == 0)
-        return REJECT(ERR_INVALID_ARGUMENT, "the edit changes nothing; redrive the message instead");
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the edit changes nothing; redrive the message instead");
     if (batch_record_size_bound(r->key_size, 0, r->headers, r->header_count) > MESSAGE_HEADER_BYTES_MAX)
-        return REJECT(ERR_TOO_LARGE,
-                      "the key, the headers and the replaced values that the history keeps exceed %d "
-                      "KiB; " SEND_INSTEAD,
-                      MESSAGE_HEADER_BYTES_MAX / 1024);
+        return error_set(error, ERR_TOO_LARGE,
+                         "the key, the headers and the replaced values that the history keeps exceed %d "
+                         "KiB; " SEND_INSTEAD,
+                         MESSAGE_HEADER_BYTES_MAX / 1024);
     if (batch_record_size_bound(r->key_size, r->value_size, r->headers, r->header_count) > EDITED_BYTES_MAX)
-        return REJECT(ERR_TOO_LARGE, "the edited message with its history exceeds %d KiB; " SEND_INSTEAD,
-                      EDITED_BYTES_MAX / 1024);
+        return error_set(error, ERR_TOO_LARGE,
+                         "the edited message with its history exceeds %d KiB; " SEND_INSTEAD,
+                         EDITED_BYTES_MAX / 1024);
     return 0;
 }
 

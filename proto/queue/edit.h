@@ -9,6 +9,7 @@
 #ifndef PROTO_QUEUE_EDIT_H
 #define PROTO_QUEUE_EDIT_H
 
+#include "proto/error.h"
 #include "proto/queue/message.h"
 
 #define HEADER_EDIT       "flotilla-edit" /* A struct edit_entry. It is repeated, oldest first. */
@@ -49,9 +50,9 @@ struct edited {
 /* Changes `original`, once for each struct. A key or value of `changes` that is NULL stays. Each of its
  * headers, whose names must differ, replaces all headers of that name, or with a null value removes them.
  * Its value is text, which must fit the AMQP type of the header that it replaces.
- * Returns 0, or ERR_INVALID_ARGUMENT or ERR_TOO_LARGE with a `reason` that quotes no value. */
+ * Returns 0, or ERR_INVALID_ARGUMENT or ERR_TOO_LARGE with a message that quotes no value. */
 int edit_apply(struct edited *e, const struct record *original, const struct record *changes,
-               const struct edit_entry *entry, char *reason, size_t reason_size);
+               const struct edit_entry *entry, struct error *error);
 void edited_close(struct edited *e);
 
 /* Appends the record as a run of one, in which its queue stores it while it moves. */

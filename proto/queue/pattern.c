@@ -411,12 +411,12 @@ static struct measure measure(struct pattern *p, struct node *n)
         lower(total.max_length, PATTERN_NAME_MAX), lower(total.fixed_cost, PATTERN_COST_MAX + 1)};
 }
 
-struct pattern *pattern_create(const char *text, char *reason, size_t reason_size)
+struct pattern *pattern_create(const char *text, struct error *error)
 {
     size_t length = strlen(text);
     if (length > PATTERN_TEXT_MAX) {
-        snprintf(reason, reason_size, "the pattern has more than %d bytes; use several policies",
-                 PATTERN_TEXT_MAX);
+        (void)error_set(error, ERR_INVALID_PATTERN,
+                        "the pattern has more than %d bytes; use several policies", PATTERN_TEXT_MAX);
         return NULL;
     }
     struct pattern *p = memory_zalloc(sizeof *p);
@@ -428,7 +428,8 @@ struct pattern *pattern_create(const char *text, char *reason, size_t reason_siz
     if (*r.at != '\0')
         fail(&r, "( is missing");
     if (r.fault != NULL) {
-        snprintf(reason, reason_size, "the pattern is invalid at byte %td: %s", r.fault_at - text, r.fault);
+        (void)error_set(error, ERR_INVALID_PATTERN, "the pattern is invalid at byte %td: %s",
+                        r.fault_at - text, r.fault);
         pattern_destroy(p);
         return NULL;
     }
@@ -436,8 +437,9 @@ struct pattern *pattern_create(const char *text, char *reason, size_t reason_siz
     p->cost += (unsigned)whole.cost;
     p->fixed_cost += (unsigned)whole.fixed_cost;
     if (p->cost > PATTERN_COST_MAX) {
-        snprintf(reason, reason_size,
-                 "the pattern could take too long to match; remove repetitions of groups, or split it");
+        (void)error_set(
+            error, ERR_INVALID_PATTERN,
+            "the pattern could take too long to match; remove repetitions of groups, or split it");
         pattern_destroy(p);
         return NULL;
     }

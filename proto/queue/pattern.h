@@ -12,6 +12,7 @@
 #ifndef PROTO_QUEUE_PATTERN_H
 #define PROTO_QUEUE_PATTERN_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -38,9 +39,9 @@ void pattern_name_init(struct pattern_name *name, const char *text);
 
 struct pattern;
 
-/* Compiles an expression. Returns NULL and writes the reason, which may be NULL with a size of 0, if it is
- * invalid, unsupported or too costly. */
-struct pattern *pattern_create(const char *text, char *reason, size_t reason_size);
+/* Compiles an expression. Returns NULL, with ERR_INVALID_PATTERN, if it is invalid, unsupported or too
+ * costly. */
+struct pattern *pattern_create(const char *text, struct error *error);
 void pattern_destroy(struct pattern *p); /* Accepts NULL. */
 /* Returns the most steps that a match can take. */
 unsigned pattern_steps(const struct pattern *p);

@@ -151,7 +151,7 @@ static const char *check_setting(const struct policy *p, size_t index)
 }
 
 /* Parses the settings that a stream, or any other queue, would get. */
-static int check_values(const struct policy *p, bool is_stream, char *reason, size_t reason_size)
+static int check_values(const struct policy *p, bool is_stream, const char **setting, struct error *error)
 {
     struct queue_setting set[POLICY_SETTINGS_MAX + 1] = {{"stream", "true"}};
     struct queue_settings settings;
@@ -163,36 +163,43 @@ static int check_values(const struct policy *p, bool is_stream, char *reason, si
         if ((policy_setting_targets(s->name) & (is_stream ? POLICY_STREAMS : POLICY_QUEUES)) != 0)
             set[count++] = *s;
     if (is(policy_value(p, "dead-letter"), "exchange") && policy_value(p, "dead-letter-exchange") == NULL) {
-        snprintf(reason, reason_size, "dead-letter=exchange needs dead-letter-exchange");
-        return ERR_INVALID_CONFIG;
+        *setting = "dead-letter";
+        return error_set(error, ERR_INVALID_CONFIG, "dead-letter=exchange needs dead-letter-exchange");
     }
-    return queue_settings_parse(&settings, set, count, reason, reason_size);
+    return queue_settings_check(&settings, set, count, setting, error);
 }
 
-int policy_check(const struct policy *p, char *reason, size_t reason_size)
+int policy_check(const struct policy *p, const char **setting, struct error *error)
 {
+    const char *ignored;
+    setting = setting != NULL ? setting : &ignored;
+    *setting = "";
     if (p->name[0] == '\0' || strlen(p->name) > QUEUE_NAME_MAX || p->setting_count > POLICY_SETTINGS_MAX ||
-        strlen(p->rabbitmq) > POLICY_RABBITMQ_MAX || p->targets > POLICY_ALL) {
-        snprintf(
-            reason, reason_size,
+        strlen(p->rabbitmq) > POLICY_RABBITMQ_MAX || p->targets > POLICY_ALL)
+        return error_set(
+            error, ERR_INVALID_CONFIG,
             "a policy has a name of 1 to %d bytes, at most %d settings, and at most %d bytes in rabbitmq",
             QUEUE_NAME_MAX, POLICY_SETTINGS_MAX, POLICY_RABBITMQ_MAX);
-        return ERR_INVALID_CONFIG;
-    }
+
     for (size_t i = 0; i < p->setting_count; i++) {
         const char *fault = check_setting(p, i);
         if (fault != NULL) {
-            snprintf(reason, reason_size, "%.64s %s", p->settings[i].name, fault);
-            return ERR_INVALID_CONFIG;
+            *setting = p->settings[i].name;
+            return error_set(error, ERR_INVALID_CONFIG, "%.64s %s", *setting, fault);
         }
     }
-    int rc = check_values(p, false, reason, reason_size);
-    if (rc != 0 || (rc = check_values(p, true, reason, reason_size)) != 0)
+
+    int rc = check_values(p, false, setting, error);
+    if (rc != 0 || (rc = check_values(p, true, setting, error)) != 0)
         return rc;
-    struct pattern *pattern = pattern_create(p->pattern, reason, reason_size);
-    rc = pattern != NULL ? 0 : ERR_INVALID_PATTERN;
+
+    struct pattern *pattern = pattern_create(p->pattern, error);
+    if (pattern == NULL) {
+        *setting = "pattern";
+        return ERR_INVALID_PATTERN;
+    }
     pattern_destroy(pattern);
-    return rc;
+    return 0;
 }
 
 const char *policy_value(const struct policy *p, const char *name)
@@ -391,10 +398,9 @@ static bool inherits_limit(struct policy_outcome *o, const char *name)
     return item != NULL && !item->is_in_conflict && !is(item->value, "none");
 }
 
-/* Parses the queue's settings with the inherited ones that are not in conflict. Returns true if they are
- * valid, and otherwise writes the reason. */
-static bool parse_combined(const struct policy_subject *q, struct policy_outcome *o, char *reason,
-                           size_t size)
+/* Parses the queue's settings with the inherited ones that are not in conflict. Returns 0 or
+ * ERR_INVALID_CONFIG. */
+static int parse_combined(const struct policy_subject *q, struct policy_outcome *o, struct error *error)
 {
     struct queue_setting *set = memory_alloc((q->set_count + o->count + 1) * sizeof *set);
     size_t count = 0;
@@ -404,22 +410,19 @@ static bool parse_combined(const struct policy_subject *q, struct policy_outcome
     for (size_t i = 0; i < o->count; i++)
         if (!o->items[i].is_in_conflict)
             set[count++] = (struct queue_setting){o->items[i].name, o->items[i].value};
-    bool is_valid = queue_settings_parse(&o->settings, set, count, reason, size) == 0;
+    int status = queue_settings_parse(&o->settings, set, count, error);
     free(set);
-    const char *conflict = is_valid ? rules_conflict(q->rules, &o->settings) : NULL;
-    if (conflict != NULL) {
-        snprintf(reason, size, "%s", conflict);
-        return false;
-    }
-    if (is_valid && q->is_only_compacted &&
-        (inherits_limit(o, "max-age") || inherits_limit(o, "max-bytes"))) {
-        snprintf(reason, size, "the stream's topic needs delete in its cleanup.policy");
-        return false;
-    }
-    if (!is_valid || !is(o->settings.dead_letter_queue, q->name))
-        return is_valid;
-    snprintf(reason, size, "dead-letter-queue must be another queue");
-    return false;
+    if (status != 0)
+        return status;
+
+    const char *conflict = rules_conflict(q->rules, &o->settings);
+    if (conflict != NULL)
+        return error_set(error, ERR_INVALID_CONFIG, "%s", conflict);
+    if (q->is_only_compacted && (inherits_limit(o, "max-age") || inherits_limit(o, "max-bytes")))
+        return error_set(error, ERR_INVALID_CONFIG, "the stream's topic needs delete in its cleanup.policy");
+    if (is(o->settings.dead_letter_queue, q->name))
+        return error_set(error, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
+    return 0;
 }
 
 enum { UNIT_DESTINATION, UNIT_DEAD_LETTER_ON, UNIT_BACKOFF, UNIT_FIRST_SINGLE };
@@ -428,10 +431,13 @@ enum { UNIT_DESTINATION, UNIT_DEAD_LETTER_ON, UNIT_BACKOFF, UNIT_FIRST_SINGLE };
 static size_t unit_of(const struct policy_outcome *o, size_t index)
 {
     const char *name = o->items[index].name;
-    return is_destination(name)                                 ? UNIT_DESTINATION
-           : is(name, "dead-letter-on")                         ? UNIT_DEAD_LETTER_ON
-           : is(name, "backoff-min") || is(name, "backoff-max") ? UNIT_BACKOFF
-                                                                : UNIT_FIRST_SINGLE + index;
+    if (is_destination(name))
+        return UNIT_DESTINATION;
+    if (is(name, "dead-letter-on"))
+        return UNIT_DEAD_LETTER_ON;
+    if (is(name, "backoff-min") || is(name, "backoff-max"))
+        return UNIT_BACKOFF;
+    return UNIT_FIRST_SINGLE + index;
 }
 
 /* Marks the settings of a unit. Returns the first of them, or NULL if it has none. */
@@ -450,19 +456,19 @@ static const struct inherited_setting *mark_unit(struct policy_outcome *o, size_
 /* Keeps as much of the policies as the queue can have, so that one conflict does not lift its limits. */
 static void isolate_conflicts(const struct policy_subject *q, struct policy_outcome *o)
 {
-    char reason[200];
+    struct error error;
     for (size_t i = 0; i < o->count; i++)
         o->items[i].is_in_conflict = true;
     for (size_t unit = 0; unit < UNIT_FIRST_SINGLE + o->count; unit++) {
         const struct inherited_setting *first = mark_unit(o, unit, false);
-        if (first == NULL || parse_combined(q, o, reason, sizeof reason))
+        if (first == NULL || parse_combined(q, o, &error) == 0)
             continue;
         (void)mark_unit(o, unit, true);
         if (o->conflict[0] == '\0')
-            snprintf(o->conflict, sizeof o->conflict, "%.32s of policy '%.48s' is not in effect: %s",
-                     first->name, first->from->name, reason);
+            snprintf(o->conflict, sizeof o->conflict, "%.32s of policy '%.48s' is not in effect: %.199s",
+                     first->name, first->from->name, error_describe(&error));
     }
-    (void)parse_combined(q, o, NULL, 0);
+    (void)parse_combined(q, o, NULL);
 }
 
 /* A lease that the user has set is for all consumers, including those that cannot extend it. */
@@ -501,7 +507,7 @@ void policy_resolve(const struct policy_subject *stored, const struct policy *po
     inherit_all(q, outcome, operator_policy);
     remove_amqp_defaults(q, outcome, policy);
     end_dead_letter_chain(q, outcome);
-    if (!parse_combined(q, outcome, NULL, 0))
+    if (parse_combined(q, outcome, NULL) != 0)
         isolate_conflicts(q, outcome);
     imply_deadline(q, outcome);
     free(set);

@@ -51,8 +51,9 @@ struct policy {
     bool implies; /* Its settings count as chosen (dependencies.h). Otherwise they mean what RabbitMQ's do. */
 };
 
-/* Returns 0, or ERR_INVALID_CONFIG or ERR_INVALID_PATTERN with a reason. It ignores the virtual host. */
-int policy_check(const struct policy *p, char *reason, size_t reason_size);
+/* Returns 0, ERR_INVALID_CONFIG or ERR_INVALID_PATTERN. It ignores the virtual host. `setting` may be NULL,
+ * and is otherwise as in queue_settings_check, or receives "pattern". */
+int policy_check(const struct policy *p, const char **setting, struct error *error);
 /* Returns true if a policy may have this queue setting. */
 bool policy_allows_setting(const char *name, bool is_operator);
 /* Returns the targets on which a setting has an effect. */

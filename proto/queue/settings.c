@@ -285,24 +285,33 @@ size_t queue_settings_bytes(const struct queue_setting *set, size_t count)
     return bytes;
 }
 
-int exchange_setting_check(struct label_usage *usage, const char *name, const char *value, char *reason,
-                           size_t reason_size)
+static int add_label(struct label_usage *usage, const char *name, const char *value, struct error *error)
+{
+    char reason[200];
+    int status = label_usage_add(usage, name, value, reason, sizeof reason);
+    return status != 0 ? error_set(error, status, "%s", reason) : 0;
+}
+
+int exchange_setting_check(struct label_usage *usage, const char *name, const char *value,
+                           struct error *error)
 {
     if (label_key(name) != NULL)
-        return value != NULL ? label_usage_add(usage, name, value, reason, reason_size) : 0;
-    size_t limit = strcmp(name, SETTING_ACCESS_POLICY) == 0     ? POLICY_DOCUMENT_MAX
-                   : strcmp(name, SETTING_DELIVERY_POLICY) == 0 ? 4096
-                                                                : 0;
-    if (limit == 0)
-        snprintf(reason, reason_size,
-                 "unknown exchange setting %.64s; allowed: " SETTING_ACCESS_POLICY
-                 ", " SETTING_DELIVERY_POLICY ", label.KEY",
-                 name);
-    else if (value != NULL && strlen(value) > limit)
-        snprintf(reason, reason_size, "%s is too long; allowed: %zu bytes", name, limit);
+        return value != NULL ? add_label(usage, name, value, error) : 0;
+
+    size_t limit;
+    if (strcmp(name, SETTING_ACCESS_POLICY) == 0)
+        limit = POLICY_DOCUMENT_MAX;
+    else if (strcmp(name, SETTING_DELIVERY_POLICY) == 0)
+        limit = 4096;
     else
-        return 0;
-    return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "unknown exchange setting %.64s; allowed: " SETTING_ACCESS_POLICY
+                         ", " SETTING_DELIVERY_POLICY ", label.KEY",
+                         name);
+
+    if (value != NULL && strlen(value) > limit)
+        return error_set(error, ERR_INVALID_CONFIG, "%s is too long; allowed: %zu bytes", name, limit);
+    return 0;
 }
 
 /* ---- lists of offsets ---- */
@@ -454,64 +463,91 @@ const char *queue_setting_with_unit(const char *name, const char *value, char *o
     return value;
 }
 
-static int reject_name(const char *name, char *reason, size_t reason_size)
+static int reject_name(const char *name, struct error *error)
 {
     const char *names[KEY_COUNT];
     for (size_t i = 0; i < KEY_COUNT; i++)
         names[i] = keys[i].public.name;
+
     const char *nearest = nearest_name(name, names, KEY_COUNT);
     if (nearest != NULL)
-        snprintf(reason, reason_size, "unknown queue setting %.64s; did you mean %s?", name, nearest);
-    else
-        snprintf(reason, reason_size, "unknown queue setting %.64s; see docs/reference/queue-settings.md",
-                 name);
-    return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "unknown queue setting %.64s; did you mean %s?", name,
+                         nearest);
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "unknown queue setting %.64s; see docs/reference/queue-settings.md", name);
 }
 
-static int reject_value(const struct key *key, const char *value, char *reason, size_t reason_size)
+static int reject_value(const struct key *key, const char *value, struct error *error)
 {
+    if (error == NULL)
+        return ERR_INVALID_CONFIG;
+
+    const char *name = key->public.name;
+    const char *syntax = key->syntax == DURATION ? "a duration with one unit (ms, s, min, h or d), " : "";
     char allowed[96];
     queue_setting_allowed(&key->public, allowed, sizeof allowed);
-    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s%s", key->public.name,
-             queue_setting_shown(key->public.name, value),
-             key->syntax == DURATION ? "a duration with one unit (ms, s, min, h or d), " : "", allowed,
-             strcmp(key->public.name, "backoff") == 0 ? ". backoff-min and backoff-max set the waits" : "");
-    return ERR_INVALID_CONFIG;
+    (void)error_set(error, ERR_INVALID_CONFIG, "%s=%.64s is invalid; allowed: %s%s", name,
+                    queue_setting_shown(name, value), syntax, allowed);
+
+    if (strcmp(name, "backoff") == 0)
+        error_append(error, ". backoff-min and backoff-max set the waits");
+    error->may_quote_secret = strcmp(name, "webhook-url") == 0;
+    return error->code;
 }
 
 /* ---- all settings ---- */
 
-static const char *check_storage(const struct queue_settings *s)
+/* The violation of a rule that involves several settings. */
+struct conflict {
+    const char *setting; /* As in queue_settings_check. */
+    const char *text;    /* NULL if no rule is violated. */
+};
+#define NO_CONFLICT ((struct conflict){0})
+
+static struct conflict check_storage(const struct queue_settings *s)
 {
     if (s->topic == NULL) {
         if (s->start_offsets != NULL || s->start_time_ms != QUEUE_NO_LIMIT)
-            return "start-time and start-offsets apply only to an attached queue; set topic too";
+            return (struct conflict){
+                "start-time", "start-time and start-offsets apply only to an attached queue; set topic too"};
         if (s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT)
-            return "subjects and latest-before apply only to an attached queue; set topic too";
+            return (struct conflict){
+                "subjects", "subjects and latest-before apply only to an attached queue; set topic too"};
         if (s->reads_uncommitted)
-            return "read-uncommitted applies only to an attached queue; set topic too";
+            return (struct conflict){"read-uncommitted",
+                                     "read-uncommitted applies only to an attached queue; set topic too"};
         bool is_misplaced = s->filter != NULL || s->start != QUEUE_START_LATEST || !s->hold;
-        return is_misplaced ? "filter, start and hold apply only to an attached queue; set topic too" : NULL;
+        if (is_misplaced)
+            return (struct conflict){"filter",
+                                     "filter, start and hold apply only to an attached queue; set topic too"};
+        return NO_CONFLICT;
     }
     if (s->partitions != 1 || s->replicas != 0)
-        return "an attached queue has the partitions and replicas of its topic; remove these settings";
+        return (struct conflict){
+            "", "an attached queue has the partitions and replicas of its topic; remove these settings"};
     if (s->is_stream && (s->max_age_ms != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT ||
                          s->segment_bytes != QUEUE_NO_LIMIT))
-        return "a stream with the setting topic has that topic's retention; remove max-age, max-bytes and "
-               "segment-bytes";
+        return (struct conflict){
+            "", "a stream with the setting topic has that topic's retention; remove max-age, max-bytes and "
+                "segment-bytes"};
     if (s->overflow != OVERFLOW_DROP_HEAD)
-        return "an attached queue cannot reject the topic's records; overflow must be drop-head";
+        return (struct conflict){
+            "", "an attached queue cannot reject the topic's records; overflow must be drop-head"};
     if (s->dedup_window_ms != QUEUE_NO_LIMIT)
-        return "an attached queue cannot drop the topic's records; dedup-window must be none";
+        return (struct conflict){
+            "", "an attached queue cannot drop the topic's records; dedup-window must be none"};
     if (s->delay_ms != 0 || s->max_message_bytes != QUEUE_NO_LIMIT)
-        return "an attached queue takes the topic's records as they are; remove delay and max-message-bytes";
+        return (struct conflict){
+            "",
+            "an attached queue takes the topic's records as they are; remove delay and max-message-bytes"};
     if (s->schema_validation != CONTRACT_NONE || s->schema_subject != NULL)
-        return "an attached queue has the contract of its topic; remove schema-validation and "
-               "schema-subject, "
-               "and set the topic's value.schema.validation";
+        return (struct conflict){
+            "",
+            "an attached queue has the contract of its topic; remove schema-validation and schema-subject, "
+            "and set the topic's value.schema.validation"};
     if (s->start != QUEUE_START_LATEST && s->start_time_ms != QUEUE_NO_LIMIT)
-        return "start-time excludes start=earliest; remove one of them";
-    return NULL;
+        return (struct conflict){"start-time", "start-time excludes start=earliest; remove one of them"};
+    return NO_CONFLICT;
 }
 
 static bool has_default(const struct queue_settings *s, const struct key *key)
@@ -522,50 +558,53 @@ static bool has_default(const struct queue_settings *s, const struct key *key)
     return queue_settings_agree(s, &defaults, key->public.name);
 }
 
-/* `values` has the text of each key that is set. */
-static int check_scopes(const struct queue_settings *s, const char *const *values, char *reason,
-                        size_t reason_size)
+/* Returns a key that is set although it does not apply to this kind of queue, or NULL. `values` has the text
+ * of each key that is set. */
+static const struct key *find_out_of_scope(const struct queue_settings *s, const char *const *values)
 {
-    for (size_t i = 0; i < KEY_COUNT; i++) {
-        if (values[i] == NULL || keys[i].scope != (s->is_stream ? FOR_QUEUES : FOR_STREAMS) ||
-            has_default(s, &keys[i]))
-            continue;
-        snprintf(reason, reason_size,
-                 s->is_stream ? "%s does not apply to a stream; remove it" : "%s applies only to a stream",
-                 keys[i].public.name);
-        return ERR_INVALID_CONFIG;
-    }
-    return 0;
+    for (size_t i = 0; i < KEY_COUNT; i++)
+        if (values[i] != NULL && keys[i].scope == (s->is_stream ? FOR_QUEUES : FOR_STREAMS) &&
+            !has_default(s, &keys[i]))
+            return &keys[i];
+    return NULL;
 }
 
-static const char *check_delivery(const struct queue_settings *s)
+static struct conflict check_delivery(const struct queue_settings *s)
 {
     if (s->ordered_by_key && s->priorities > 1)
-        return "order=key excludes priorities; remove one of them";
+        return (struct conflict){"order", "order=key excludes priorities; remove one of them"};
     if ((s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT) && s->priorities > 1)
-        return "subjects and latest-before exclude priorities; remove one of them";
+        return (struct conflict){"subjects",
+                                 "subjects and latest-before exclude priorities; remove one of them"};
     if (s->key_affinity != KEY_AFFINITY_NONE && s->webhook_url != NULL)
-        return "key-affinity needs connected consumers, so it excludes webhooks; use order=key instead";
+        return (struct conflict){
+            "key-affinity",
+            "key-affinity needs connected consumers, so it excludes webhooks; use order=key instead"};
     if (s->default_priority >= s->priorities)
-        return "default-priority must be below priorities";
+        return (struct conflict){"default-priority", "default-priority must be below priorities"};
     if (s->backoff_min_ms > s->backoff_max_ms)
-        return "backoff-min must not exceed backoff-max; set both";
+        return (struct conflict){"backoff-min", "backoff-min must not exceed backoff-max; set both"};
     if (s->webhook_url != NULL && s->auto_delete)
-        return "webhook-url excludes auto-delete, because an election would delete the queue";
-    return NULL;
+        return (struct conflict){
+            "webhook-url", "webhook-url excludes auto-delete, because an election would delete the queue"};
+    return NO_CONFLICT;
 }
 
-static const char *check_dead_letters(const struct queue_settings *s)
+static struct conflict check_dead_letters(const struct queue_settings *s)
 {
     if (s->dead_letter_on != DEAD_LETTER_ON_ALL && s->overflow == OVERFLOW_REJECT_PUBLISH_DLX)
-        return "overflow=reject-publish-dlx needs dead-letter-on=all; use reject-publish";
+        return (struct conflict){"overflow",
+                                 "overflow=reject-publish-dlx needs dead-letter-on=all; use reject-publish"};
     if (s->dead_letter != DEAD_LETTER_QUEUE && s->dead_letter_queue != NULL)
-        return "dead-letter-queue needs dead-letter=queue";
-    if (s->dead_letter == DEAD_LETTER_EXCHANGE)
-        return s->dead_letter_exchange == NULL ? "dead-letter=exchange needs dead-letter-exchange" : NULL;
-    if (s->dead_letter_exchange != NULL || s->dead_letter_routing_key != NULL)
-        return "dead-letter-exchange and dead-letter-routing-key need dead-letter=exchange";
-    return NULL;
+        return (struct conflict){"dead-letter-queue", "dead-letter-queue needs dead-letter=queue"};
+    if (s->dead_letter == DEAD_LETTER_EXCHANGE && s->dead_letter_exchange == NULL)
+        return (struct conflict){"dead-letter", "dead-letter=exchange needs dead-letter-exchange"};
+    if (s->dead_letter != DEAD_LETTER_EXCHANGE &&
+        (s->dead_letter_exchange != NULL || s->dead_letter_routing_key != NULL))
+        return (struct conflict){
+            "dead-letter-exchange",
+            "dead-letter-exchange and dead-letter-routing-key need dead-letter=exchange"};
+    return NO_CONFLICT;
 }
 
 static bool is_repeated_later(const struct queue_setting *set, size_t count, size_t index)
@@ -576,48 +615,72 @@ static bool is_repeated_later(const struct queue_setting *set, size_t count, siz
     return false;
 }
 
-static int check_labels(const struct queue_setting *set, size_t count, char *reason, size_t reason_size)
+static int check_labels(const struct queue_setting *set, size_t count, struct error *error)
 {
     struct label_usage usage = {0};
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++)
         if (label_key(set[i].name) != NULL && set[i].value != NULL && !is_repeated_later(set, count, i))
-            rc = label_usage_add(&usage, set[i].name, set[i].value, reason, reason_size);
+            rc = add_label(&usage, set[i].name, set[i].value, error);
     return rc;
 }
 
-int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
-                         char *reason, size_t reason_size)
+int queue_settings_check(struct queue_settings *settings, const struct queue_setting *set, size_t count,
+                         const char **setting, struct error *error)
 {
     const char *values[KEY_COUNT] = {NULL};
     *settings = (struct queue_settings){0};
+    *setting = "";
     for (size_t i = 0; i < count; i++) {
         if (label_key(set[i].name) != NULL)
             continue;
         const struct key *key = find_key(set[i].name);
-        if (key == NULL)
-            return reject_name(set[i].name, reason, reason_size);
+        if (key == NULL) {
+            *setting = set[i].name;
+            return reject_name(set[i].name, error);
+        }
         values[key - keys] = set[i].value;
     }
+
     for (size_t i = 0; i < KEY_COUNT; i++) {
         const char *value =
             values[i] != NULL || keys[i].syntax == TEXT ? values[i] : keys[i].public.default_value;
-        if (value != NULL && !assign(settings, &keys[i], value))
-            return reject_value(&keys[i], value, reason, reason_size);
+        if (value != NULL && !assign(settings, &keys[i], value)) {
+            *setting = keys[i].public.name;
+            return reject_value(&keys[i], value, error);
+        }
     }
     if (settings->dead_letter_exchange != NULL && values[find_key("dead-letter") - keys] == NULL)
         settings->dead_letter = DEAD_LETTER_EXCHANGE;
 
-    if (check_scopes(settings, values, reason, reason_size) != 0)
-        return ERR_INVALID_CONFIG;
+    const struct key *misplaced = find_out_of_scope(settings, values);
+    if (misplaced != NULL) {
+        *setting = misplaced->public.name;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         settings->is_stream ? "%s does not apply to a stream; remove it"
+                                             : "%s applies only to a stream",
+                         *setting);
+    }
     if (settings->is_stream) /* It has no dead letters. */
         settings->dead_letter = DEAD_LETTER_DROP;
-    const char *fault = check_storage(settings);
-    fault = fault != NULL ? fault : check_delivery(settings);
-    fault = fault != NULL ? fault : check_dead_letters(settings);
-    if (fault != NULL)
-        snprintf(reason, reason_size, "%s", fault);
-    return fault != NULL ? ERR_INVALID_CONFIG : check_labels(set, count, reason, reason_size);
+
+    struct conflict conflict = check_storage(settings);
+    if (conflict.text == NULL)
+        conflict = check_delivery(settings);
+    if (conflict.text == NULL)
+        conflict = check_dead_letters(settings);
+    if (conflict.text != NULL) {
+        *setting = conflict.setting;
+        return error_set(error, ERR_INVALID_CONFIG, "%s", conflict.text);
+    }
+    return check_labels(set, count, error);
+}
+
+int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
+                         struct error *error)
+{
+    const char *setting;
+    return queue_settings_check(settings, set, count, &setting, error);
 }
 
 bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name)

@@ -8,6 +8,7 @@
 #define PROTO_QUEUE_SETTINGS_H
 
 #include "proto/contract.h"
+#include "proto/error.h"
 #include "proto/label.h"
 #include "proto/queue/message.h"
 
@@ -180,11 +181,15 @@ const char *queue_setting_shown(const char *name, const char *value);
 int queue_setting_logged_length(const char *name, const char *shown);
 
 /* Parses the settings on top of the defaults, and checks the rules that involve several of them. The strings
- * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a reason that names the setting and
- * its allowed values. The syntax of `filter` is not checked. If a name is repeated, its last value counts.
- * Setting dead-letter-exchange changes the default of dead-letter to exchange. */
+ * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a message that names the setting
+ * and its allowed values. The syntax of `filter` is not checked. If a name is repeated, its last value
+ * counts. Setting dead-letter-exchange changes the default of dead-letter to exchange. */
 int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
-                         char *reason, size_t reason_size);
+                         struct error *error);
+/* Works like queue_settings_parse. After an error, `*setting` is the name of the setting at fault, or "" if
+ * no single one is. */
+int queue_settings_check(struct queue_settings *settings, const struct queue_setting *set, size_t count,
+                         const char **setting, struct error *error);
 /* Returns true if the setting `name`, which must be in the table, has the same value in both. */
 bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name);
 /* Returns the last value that the list has for a setting or a label, or NULL. */
@@ -195,12 +200,12 @@ const struct queue_setting *queue_settings_difference(const struct queue_setting
                                                       size_t change_count);
 /* Returns the size of the names and values, without the entries that have no value. */
 size_t queue_settings_bytes(const struct queue_setting *set, size_t count);
-/* Adds a setting or a label of an exchange to `usage`. Returns 0, or ERR_INVALID_CONFIG with a reason. */
-int exchange_setting_check(struct label_usage *usage, const char *name, const char *value, char *reason,
-                           size_t reason_size);
+/* Adds a setting or a label of an exchange to `usage`. Returns 0, or ERR_INVALID_CONFIG. */
+int exchange_setting_check(struct label_usage *usage, const char *name, const char *value,
+                           struct error *error);
 static inline bool exchange_setting_exists(const char *name)
 {
-    return exchange_setting_check(NULL, name, NULL, NULL, 0) == 0;
+    return exchange_setting_check(NULL, name, NULL, NULL) == 0;
 }
 /* Returns the partition's entry in `start-offsets`, or -1 if it has none. */
 int64_t queue_settings_start_offset(const struct queue_settings *s, uint32_t partition);

@@ -84,7 +84,7 @@ static void check_as_consumer_config(json_t *config)
     struct js_error error;
     if (js_consumer_config_check(config, &(struct js_consumer_rules){0}, &error)) {
         js_consumer_settings_for_creation(&settings, config, "S", (struct js_consumer_start){0});
-        ASSERT(queue_settings_parse(&parsed, settings.items, settings.count, NULL, 0) == 0 &&
+        ASSERT(queue_settings_parse(&parsed, settings.items, settings.count, NULL) == 0 &&
                rules_conflict(settings.management.rules, &parsed) == NULL);
     }
     js_consumer_settings_close(&settings);

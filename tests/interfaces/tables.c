@@ -189,7 +189,7 @@ static void print_limits(void)
     static const char *const patterns[] = {"orders",      "^a.*z$",     "[a-f0-9]{2,8}", "(ab|cd)+e?",
                                            "(a(bc)*){3}", "(?i)\\bjob", "^(?!amq\\.)",   "(?<=a)b"};
     for (size_t i = 0; i < CLI_COUNT(patterns); i++) {
-        struct pattern *pattern = pattern_create(patterns[i], NULL, 0);
+        struct pattern *pattern = pattern_create(patterns[i], NULL);
         printf("pattern %s costs %u\n", patterns[i], pattern != NULL ? pattern_steps(pattern) : 0);
         pattern_destroy(pattern);
     }

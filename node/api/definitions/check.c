@@ -102,7 +102,7 @@ static void check_name(struct mistakes *m, const struct definition *d)
 
 /* `topic` applies unless the queue names one, and may be NULL. */
 static bool parse_queue(const struct definition *queue, const char *topic, struct queue_settings *settings,
-                        char *reason, size_t reason_size)
+                        const char **setting, struct error *error)
 {
     struct queue_setting *set = memory_zalloc((queue->property_count + 1) * sizeof(*set));
     size_t count = 0;
@@ -110,18 +110,19 @@ static bool parse_queue(const struct definition *queue, const char *topic, struc
     for (size_t i = 0; i < queue->property_count; i++)
         if (!managed_is_property(queue->properties[i].name))
             set[count++] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
-    int rc = queue_settings_parse(settings, set, count, reason, reason_size);
+    int rc = queue_settings_check(settings, set, count, setting, error);
     free(set);
-    if (rc != 0 && definition_hides(queue, "webhook-url") &&
-        strncmp(reason, "webhook-url=", strlen("webhook-url=")) == 0)
-        snprintf(reason, reason_size, "webhook-url is invalid or too long");
+
+    if (rc != 0 && error != NULL && error->may_quote_secret && definition_hides(queue, *setting))
+        (void)error_set(error, rc, "%s is invalid or too long", *setting);
     return rc == 0;
 }
 
-bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
-                          size_t reason_size)
+bool check_queue_settings(const struct definition *queue, struct queue_settings *settings,
+                          struct error *error)
 {
-    return parse_queue(queue, NULL, settings, reason, reason_size);
+    const char *setting;
+    return parse_queue(queue, NULL, settings, &setting, error);
 }
 
 bool check_presence_matters(const struct definition *queue, const char *name, const char *value)
@@ -136,21 +137,8 @@ bool check_presence_matters(const struct definition *queue, const char *name, co
 /* A managed queue inherits its topic, which only the plan can know. The plan checks the settings again. */
 static bool is_valid_if_attached(const struct definition *queue, struct queue_settings *settings)
 {
-    char reason[REASON_SIZE];
-    return parse_queue(queue, "inherited", settings, reason, sizeof(reason));
-}
-
-/* Returns the line of the setting that a reason of queue_settings_parse is about: the first unknown one, or
- * else the one whose name begins the reason. */
-static size_t line_of_reason(const struct definition *d, const char *reason)
-{
-    for (size_t i = 0; i < d->property_count; i++)
-        if (queue_setting_find(d->properties[i].name) == NULL && label_key(d->properties[i].name) == NULL &&
-            !managed_is_property(d->properties[i].name))
-            return d->properties[i].line;
-    char name[64] = "";
-    sscanf(reason, "%63[a-z-]", name);
-    return definition_line(d, name);
+    const char *setting;
+    return parse_queue(queue, "inherited", settings, &setting, NULL);
 }
 
 static void check_queue(struct mistakes *m, struct definitions *set, struct definition *d)
@@ -158,14 +146,15 @@ static void check_queue(struct mistakes *m, struct definitions *set, struct defi
     struct queue_settings settings;
     struct selector *selector = NULL;
     char reason[REASON_SIZE];
+    const char *setting;
+    struct error error;
     check_name(m, d);
     managed_check(m, set, d, RULES_OF_QUEUES);
     if (definition_get(d, "paused") != NULL)
         mistake(m, definition_line(d, "paused"),
                 "paused is a state and not part of the file; remove it, and use `flotilla queue pause`");
-    else if (!check_queue_settings(d, &settings, reason, sizeof(reason)) &&
-             !is_valid_if_attached(d, &settings))
-        mistake(m, line_of_reason(d, reason), "%s", reason);
+    else if (!parse_queue(d, NULL, &settings, &setting, &error) && !is_valid_if_attached(d, &settings))
+        mistake(m, definition_line(d, setting), "%s", error_describe(&error));
     else if (settings.filter != NULL &&
              selector_compile(settings.filter, &selector, reason, sizeof(reason)) != 0)
         mistake(m, definition_line(d, "filter"), "invalid filter: %s; see docs/reference/filters.md", reason);

@@ -12,9 +12,9 @@ void definitions_check(struct definitions *set, struct mistakes *mistakes);
 
 /* Returns true if two values of a topic setting have the same meaning. */
 bool check_topic_values_agree(const char *name, const char *a, const char *b);
-/* Parses the properties of a queue. Returns false, with a reason, if they are invalid. */
-bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
-                          size_t reason_size);
+/* Parses the properties of a queue. Returns false if they are invalid. */
+bool check_queue_settings(const struct definition *queue, struct queue_settings *settings,
+                          struct error *error);
 /* Returns true if the setting, even with its default value, means something else than its absence. */
 bool check_presence_matters(const struct definition *queue, const char *name, const char *value);
 

@@ -202,8 +202,8 @@ static void check_effects(struct planner *p)
 {
     const struct definition *d = p->step->definition;
     struct queue_settings wanted;
-    char ignored[8];
-    if (d->amqp.json != NULL || !check_queue_settings(d, &wanted, ignored, sizeof(ignored)) ||
+
+    if (d->amqp.json != NULL || !check_queue_settings(d, &wanted, NULL) ||
         (p->old == NULL && wanted.amqp_type != AMQP_TYPE_NONE))
         return;
     if (definition_get(d, PROPERTY_MANAGER) != NULL) /* The node checks, and knows the manager's defaults. */
@@ -220,7 +220,7 @@ static void compare_queue(struct planner *p)
 {
     const struct definition *d = p->step->definition;
     struct queue_settings wanted, present;
-    char reason[512];
+    struct error error;
     if (p->old->is_temporary) {
         mistake(p->mistakes, d->line, "%s exists as a transient queue; use a new name, or delete it first",
                 p->title);
@@ -228,9 +228,8 @@ static void compare_queue(struct planner *p)
     }
     if (compare_declarations(p))
         return;
-    if (!check_queue_settings(d, &wanted, reason, sizeof(reason)) ||
-        !check_queue_settings(p->old, &present, reason, sizeof(reason))) {
-        mistake(p->mistakes, d->line, "%s: %s", p->title, reason);
+    if (!check_queue_settings(d, &wanted, &error) || !check_queue_settings(p->old, &present, &error)) {
+        mistake(p->mistakes, d->line, "%s: %s", p->title, error_describe(&error));
         return;
     }
     const struct queue_setting_key *key;
@@ -389,7 +388,7 @@ struct step *apply_plan_add(struct apply_plan *plan, enum step_action action, co
 static void make_step(struct planner *p, struct step *step)
 {
     const struct definition *d = step->definition;
-    char reason[512];
+    struct error error;
     p->step = step;
     p->old = definitions_find(p->current, d);
     definition_title(d, p->title);
@@ -399,9 +398,8 @@ static void make_step(struct planner *p, struct step *step)
             add_change(p, d->properties[i].name);
         if (d->kind == KIND_SCHEMA)
             add_schema_change(p);
-        else if (d->kind == KIND_QUEUE &&
-                 !check_queue_settings(d, &(struct queue_settings){0}, reason, sizeof(reason)))
-            mistake(p->mistakes, d->line, "%s: %s", p->title, reason);
+        else if (d->kind == KIND_QUEUE && !check_queue_settings(d, &(struct queue_settings){0}, &error))
+            mistake(p->mistakes, d->line, "%s: %s", p->title, error_describe(&error));
         else if (must_exist(d))
             mistake(p->mistakes, d->line, "%s has bindings, but is neither in the file nor in the cluster",
                     p->title);

@@ -68,15 +68,13 @@ static bool read_selection(struct mistakes *m, const struct definition *d, struc
     return false;
 }
 
-/* A reason begins with the setting that it is about. */
 static bool check(struct mistakes *m, const struct definition *d, const struct policy *p)
 {
-    char reason[POLICY_REASON_SIZE], name[64] = "pattern";
-    if (policy_check(p, reason, sizeof(reason)) == 0)
+    const char *setting;
+    struct error error;
+    if (policy_check(p, &setting, &error) == 0)
         return true;
-    if (strncmp(reason, "the pattern", strlen("the pattern")) != 0)
-        sscanf(reason, "%63[a-z-]", name);
-    mistake(m, definition_line(d, name), "%s", reason);
+    mistake(m, definition_line(d, setting), "%s", error_describe(&error));
     return false;
 }
 

@@ -130,8 +130,8 @@ static void change_policy(struct preview *p, const char *vhost, json_t *change)
             json_object_set(json_object_get(policies, name), key, value);
 }
 
-/* Returns false and writes the reason if the policy is invalid. */
-static bool parse_policy(struct future_policy *f, char reason[POLICY_REASON_SIZE])
+/* Returns false if the policy is invalid. */
+static bool parse_policy(struct future_policy *f, struct error *error)
 {
     static const char *const others[] = {"pattern", "priority", "apply-to", "rabbitmq", "implies"};
     const char *name, *targets = member_text(f->properties, "apply-to");
@@ -146,13 +146,16 @@ static bool parse_policy(struct future_policy *f, char reason[POLICY_REASON_SIZE
         if (is_setting)
             f->settings[f->policy.setting_count++] = (struct queue_setting){name, json_string_value(value)};
     }
-    snprintf(reason, POLICY_REASON_SIZE, "apply-to must be " POLICY_TARGET_NAMES);
-    return policy_targets_parse(targets[0] != '\0' ? targets : "queues", &f->policy.targets) &&
-           policy_check(&f->policy, reason, POLICY_REASON_SIZE) == 0 &&
-           (f->pattern = pattern_create(f->policy.pattern, reason, POLICY_REASON_SIZE)) != NULL;
+
+    if (!policy_targets_parse(targets[0] != '\0' ? targets : "queues", &f->policy.targets)) {
+        (void)error_set(error, ERR_INVALID_CONFIG, "apply-to must be " POLICY_TARGET_NAMES);
+        return false;
+    }
+    return policy_check(&f->policy, NULL, error) == 0 &&
+           (f->pattern = pattern_create(f->policy.pattern, error)) != NULL;
 }
 
-static bool parse_policies(struct preview *p, char reason[POLICY_REASON_SIZE])
+static bool parse_policies(struct preview *p, struct error *error)
 {
     const char *vhost, *kind, *name;
     json_t *kinds, *policies, *properties;
@@ -169,7 +172,7 @@ static bool parse_policies(struct preview *p, char reason[POLICY_REASON_SIZE])
                                             .implies = !is(properties, "implies", "false"),
                                             .is_operator = strcmp(kind, "policy") != 0};
                 f->properties = properties;
-                if (!parse_policy(f, reason))
+                if (!parse_policy(f, error))
                     return false;
             }
         }
@@ -244,10 +247,10 @@ static uint64_t derive(struct worker *w, const struct queue_meta *q)
     uint64_t steps = QUEUE_STEPS;
     if (json_object_get(w->preview->vhosts, q->vhost) != NULL && view_admits_policies(q))
         steps += match(w->preview, q, policy_target_of(&subject), policies);
-    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL);
     before.ttl_ms = own.ttl_ms;
     w->causes = 0;
-    if (queue_settings_parse(&own, all, subject.set_count, NULL, 0) != 0)
+    if (queue_settings_parse(&own, all, subject.set_count, NULL) != 0)
         return steps;
     policy_resolve(&subject, policies[0], policies[1], &outcome);
     if (count == 0) /* A queue's own change reports its summary itself. */
@@ -474,33 +477,32 @@ static const char *vhost_of(const json_t *change)
     return is(change, "vhost", "") ? VHOST_DEFAULT : member_text(change, "vhost");
 }
 
-/* Returns 0, or an error with a reason. */
-static int read_changes(struct preview *p, char reason[POLICY_REASON_SIZE])
+static int read_changes(struct preview *p, struct error *error)
 {
     json_t *changes = json_object_get(p->call->arguments, "changes"), *c;
     const struct queue_meta *q;
     for (size_t i = 0; (c = json_array_get(changes, i)) != NULL; i++) {
         if (is(c, "kind", "queue") && is(c, "action", "change"))
             continue;
-        snprintf(reason, POLICY_REASON_SIZE,
-                 "the preview of a policy needs the right to monitor the cluster, or all queues of the "
-                 "virtual host");
         if (!view_shows_policies(p->call->session, vhost_of(c)))
-            return ERR_CLUSTER_DENIED;
-        snprintf(reason, POLICY_REASON_SIZE,
-                 "each item must change a queue, or create, change or delete a policy or an operator-policy");
+            return error_set(
+                error, ERR_CLUSTER_DENIED,
+                "the preview of a policy needs the right to monitor the cluster, or all queues of the "
+                "virtual host");
         if ((!is(c, "kind", "policy") && !is(c, "kind", "operator-policy")) ||
             (!is(c, "action", "create") && !is(c, "action", "change") && !is(c, "action", "delete")))
-            return ERR_INVALID_ARGUMENT;
+            return error_set(
+                error, ERR_INVALID_ARGUMENT,
+                "each item must change a queue, or create, change or delete a policy or an operator-policy");
         change_policy(p, vhost_of(c), c);
     }
     for (size_t i = 0; (c = json_array_get(changes, i)) != NULL; i++) {
         if (!is(c, "kind", "queue"))
             continue;
-        snprintf(reason, POLICY_REASON_SIZE, "the preview needs the right to describe queue '%.200s'",
-                 member_text(c, "name"));
         if (!view_queue_by_name(p->call->session, vhost_of(c), member_text(c, "name"), &q))
-            return ERR_QUEUE_DENIED;
+            return error_set(error, ERR_QUEUE_DENIED,
+                             "the preview needs the right to describe queue '%.200s'",
+                             member_text(c, "name"));
         if (q == NULL)
             continue;
         json_t *key = id_key(q->id);
@@ -510,12 +512,16 @@ static int read_changes(struct preview *p, char reason[POLICY_REASON_SIZE])
         json_object_set(p->changes, json_string_value(key), json_object_get(c, "settings"));
         json_decref(key);
     }
-    return parse_policies(p, reason) ? 0 : ERR_INVALID_CONFIG;
+
+    if (parse_policies(p, error))
+        return 0;
+    error->code = ERR_INVALID_CONFIG; /* Also for an invalid pattern. */
+    return error->code;
 }
 
 static void preview_removals(struct api_call *call)
 {
-    char reason[POLICY_REASON_SIZE];
+    struct error error;
     struct preview *p = api_allocate(call, sizeof(*p));
     p->call = call;
     p->changes = api_keep(call, json_object());
@@ -523,10 +529,10 @@ static void preview_removals(struct api_call *call)
     p->items = api_keep(call, json_array());
     p->summaries = api_keep(call, json_array());
     p->deadline_ms = env_now_ms(call->service->env) + PREVIEW_MS;
-    int rc = read_changes(p, reason);
+    int rc = read_changes(p, &error);
     if (rc != 0) {
         close_preview(p);
-        api_fail(call, rc, reason);
+        api_fail(call, rc, error_describe(&error));
         return;
     }
     for (; p->running < WORKERS; p->running++) {

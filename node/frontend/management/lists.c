@@ -258,24 +258,24 @@ static size_t count_columns(const struct api_call *call)
     return count;
 }
 
-/* Returns false and writes the reason if the parameters are invalid. As in RabbitMQ, a filter ignores case.
+/* Returns false if the parameters are invalid. As in RabbitMQ, a filter ignores case.
  */
-static bool prepare(struct listing *l, char reason[SCHEMA_REASON_SIZE])
+static bool prepare(struct listing *l, struct error *error)
 {
     if (count_columns(l->call) > COLUMNS_MAX) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "columns may have at most %d names", COLUMNS_MAX);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "columns may have at most %d names", COLUMNS_MAX);
         return false;
     }
     if (!api_boolean(l->call, "use_regex") || filter_of(l->call)[0] == '\0')
         return true;
     const json_t *text = api_keep(l->call, json_sprintf("(?i)%s", filter_of(l->call)));
-    l->pattern = pattern_create(json_string_value(text), reason, SCHEMA_REASON_SIZE);
+    l->pattern = pattern_create(json_string_value(text), error);
     return l->pattern != NULL;
 }
 
 void management_respond_list(struct api_call *call, json_t *items, const struct management_kind *kind)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error error;
     struct listing *l = call->state = api_allocate(call, sizeof(*l));
     *l = (struct listing){call,
                           kind,
@@ -283,9 +283,9 @@ void management_respond_list(struct api_call *call, json_t *items, const struct 
                           api_keep(call, json_array()),
                           json_array_size(items),
                           .pace.owner = turn_owner_of(call->session->account)};
-    if (!prepare(l, reason)) {
+    if (!prepare(l, &error)) {
         json_decref(items);
-        api_fail(call, ERR_INVALID_ARGUMENT, reason);
+        api_fail(call, ERR_INVALID_ARGUMENT, error_describe(&error));
         return;
     }
     uint64_t item_cost =

@@ -243,7 +243,7 @@ static void add_alterations(json_t *definition, const struct queue_meta *q)
     if (q->declaration.size == 0 || q->changed_ms == q->created_ms)
         return;
     (void)view_inheritance(q, &outcome);
-    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL);
     json_t *names = rabbitmq_altered_settings(q->declaration.data, q->declaration.size, &own);
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));

@@ -113,7 +113,7 @@ static void read_queue(void *data, const struct queue_meta *q)
         s->max_length = q->settings.max_length;
     struct queue_settings own;
     int64_t ttl_ms;
-    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL);
     s->ttl_ms = lower_limit(s->ttl_ms, own.ttl_ms);
     if (policy_value(q->policy, "ttl") != NULL &&
         units_parse_duration(policy_value(q->policy, "ttl"), &ttl_ms))

@@ -82,7 +82,7 @@ static void check_queue(void *data, const struct queue_meta *q)
     m.queue = q->name;
     if (strncmp(q->name, "amq.flotilla.", strlen("amq.flotilla.")) != 0 && !q->settings.is_stream)
         metadata_each_policy(m.metadata, q->vhost, consider, &m);
-    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL);
     int64_t expected_ms = own.consumer_timeout_ms;
     for (size_t i = 0; i < 2; i++) {
         int64_t ms = m.best[i] != NULL ? atoll(policy_value(m.best[i], "consumer-timeout")) * MS_PER_HOUR

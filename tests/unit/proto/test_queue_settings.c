@@ -9,7 +9,8 @@
 
 #define COUNT(a) (sizeof(a) / sizeof((a)[0]))
 
-static char reason[256];
+static struct error error;
+static const char *setting_at_fault;
 
 /* Parses "name=value name=value". The result is valid until the next call. */
 static int parse(const char *text, struct queue_settings *settings)
@@ -24,7 +25,7 @@ static int parse(const char *text, struct queue_settings *settings)
             *value++ = '\0';
         set[count++] = (struct queue_setting){item, value};
     }
-    return queue_settings_parse(settings, set, count, reason, sizeof reason);
+    return queue_settings_check(settings, set, count, &setting_at_fault, &error);
 }
 
 static void test_settings_without_values_have_defaults(void **state)
@@ -86,9 +87,12 @@ static void test_settings_that_are_invalid_are_explained(void **state)
     };
     struct queue_settings s;
     (void)state;
-    for (size_t i = 0; i < COUNT(cases); i++)
-        if (parse(cases[i][0], &s) != ERR_INVALID_CONFIG || strstr(reason, cases[i][1]) == NULL)
-            fail_msg("%s: %s", cases[i][0], reason);
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        if (parse(cases[i][0], &s) != ERR_INVALID_CONFIG || strstr(error.message, cases[i][1]) == NULL)
+            fail_msg("%s: %s", cases[i][0], error.message);
+        if (strstr(error.message, setting_at_fault) == NULL)
+            fail_msg("%s: the fault is not in %s", cases[i][0], setting_at_fault);
+    }
 }
 
 static void test_dead_letter_name_of_longest_queue_stays_distinct(void **state)
@@ -149,7 +153,7 @@ static void test_start_offsets_must_be_a_list_of_pairs(void **state)
                 queue_settings_start_offset(&s, 1) == -1);
     for (size_t i = 0; i < COUNT(invalid); i++) {
         const struct queue_setting set[] = {{"topic", "t"}, {"start-offsets", invalid[i]}};
-        assert_int_equal(queue_settings_parse(&s, set, COUNT(set), NULL, 0), ERR_INVALID_CONFIG);
+        assert_int_equal(queue_settings_parse(&s, set, COUNT(set), NULL), ERR_INVALID_CONFIG);
     }
 }
 
@@ -163,13 +167,13 @@ static void test_labels_are_limited_after_their_changes(void **state)
         snprintf(names[i], sizeof names[i], "label.%u", i);
         set[i] = (struct queue_setting){names[i], value};
     }
-    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 1, NULL, 0), ERR_INVALID_CONFIG);
-    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 2, NULL, 0), 0);
+    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 1, NULL), ERR_INVALID_CONFIG);
+    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 2, NULL), 0);
     memset(value, 'x', LABEL_VALUE_MAX);
-    assert_int_equal(queue_settings_parse(&s, set, 15, NULL, 0), 0);
-    assert_int_equal(queue_settings_parse(&s, set, 16, NULL, 0), ERR_INVALID_CONFIG);
+    assert_int_equal(queue_settings_parse(&s, set, 15, NULL), 0);
+    assert_int_equal(queue_settings_parse(&s, set, 16, NULL), ERR_INVALID_CONFIG);
     value[LABEL_VALUE_MAX] = 'x';
-    assert_int_equal(queue_settings_parse(&s, set, 1, NULL, 0), ERR_INVALID_CONFIG);
+    assert_int_equal(queue_settings_parse(&s, set, 1, NULL), ERR_INVALID_CONFIG);
     assert_int_equal(parse("label.=x", &s), ERR_INVALID_CONFIG);
 }
 

@@ -483,7 +483,8 @@ void rig_define(struct rig *r, uint64_t queue_id, const char *settings)
     struct rig_queue *q = &r->queues[queue_id];
     struct queue_setting set[16];
     size_t count = 0;
-    char *rest, reason[200];
+    char *rest;
+    struct error error;
     snprintf(q->text, sizeof(q->text), "%s", settings);
     for (char *item = strtok_r(q->text, ";", &rest); item != NULL; item = strtok_r(NULL, ";", &rest)) {
         char *value = strchr(item, '=');
@@ -495,8 +496,8 @@ void rig_define(struct rig *r, uint64_t queue_id, const char *settings)
         else
             set[count++] = (struct queue_setting){item, value + 1};
     }
-    if (queue_settings_parse(&q->meta.settings, set, count, reason, sizeof(reason)) != 0)
-        fail_msg("%s", reason);
+    if (queue_settings_parse(&q->meta.settings, set, count, &error) != 0)
+        fail_msg("%s", error.message);
     q->state = RIG_DEFINED;
     q->meta.id = queue_id;
     q->meta.changed++;

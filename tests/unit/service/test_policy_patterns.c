@@ -19,10 +19,10 @@ static size_t draw(size_t limit)
 
 static bool matches(const char *text, const char *name)
 {
-    char reason[200] = "";
+    struct error error = {0};
     struct pattern_name prepared;
-    struct pattern *p = pattern_create(text, reason, sizeof(reason));
-    assert_string_equal(reason, "");
+    struct pattern *p = pattern_create(text, &error);
+    assert_string_equal(error.message, "");
     pattern_name_init(&prepared, name);
     bool is_match = pattern_matches(p, &prepared);
     pattern_destroy(p);
@@ -57,12 +57,12 @@ static void test_unsupported_and_costly_patterns_are_rejected(void **state)
                                         "\\p{L}", "a**",   "(?",     "(?<n>a)",     "(a{99}){99}"};
     (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        char reason[200] = "";
-        if (pattern_create(cases[i], reason, sizeof(reason)) != NULL || reason[0] == '\0')
+        struct error error = {0};
+        if (pattern_create(cases[i], &error) != NULL || error.message[0] == '\0')
             fail_msg("%s", cases[i]);
     }
     char deep[PATTERN_TEXT_MAX + 1] = "";
-    assert_null(pattern_create(memset(deep, '(', PATTERN_TEXT_MAX), NULL, 0));
+    assert_null(pattern_create(memset(deep, '(', PATTERN_TEXT_MAX), NULL));
 }
 
 /* The pieces need not form a valid pattern, so this tests the parser's errors too. */
@@ -119,7 +119,7 @@ static void test_random_patterns_match_as_in_pcre2(void **state)
         int error;
         size_t offset;
         draw_pattern(text);
-        struct pattern *ours = pattern_create(text, NULL, 0);
+        struct pattern *ours = pattern_create(text, NULL);
         /* Some versions have bugs in these optimizations. */
         pcre2_code *theirs = pcre2_compile(
             (PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,

@@ -69,7 +69,7 @@ json_t *effective_settings(const struct rabbit_survey *s, const json_t *queue)
     json_t *settings = NULL, *typed = json_deep_copy(queue);
     json_object_set(cli_member(typed, "arguments"), "x-queue-type", cli_member(queue, "type"));
     if (amqp_plan_queue_json(&plan, typed, &error) &&
-        queue_settings_parse(&parsed, plan.settings, plan.setting_count, NULL, 0) == 0 &&
+        queue_settings_parse(&parsed, plan.settings, plan.setting_count, NULL) == 0 &&
         select_policy(s, queue, false, &policies[0]) && select_policy(s, queue, true, &policies[1]))
         settings = resolve(&(struct policy_subject){cli_member_text(queue, "name"), plan.settings,
                                                     plan.setting_count, .declaration = plan.declaration.data,

@@ -54,9 +54,7 @@ static json_t *undeclared_queue(struct writer *w, const struct definition *d)
 static bool is_altered(const struct definition *d)
 {
     struct queue_settings own;
-    char reason[512];
-    if (d->kind != KIND_QUEUE || d->amqp.declaration.size == 0 ||
-        !check_queue_settings(d, &own, reason, sizeof(reason)))
+    if (d->kind != KIND_QUEUE || d->amqp.declaration.size == 0 || !check_queue_settings(d, &own, NULL))
         return false;
     json_t *names = rabbitmq_altered_settings(d->amqp.declaration.data, d->amqp.declaration.size, &own);
     bool has_names = json_array_size(names) > 0;

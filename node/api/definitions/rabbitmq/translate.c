@@ -320,7 +320,7 @@ static void translate_queue(struct translator *t, const json_t *item)
     struct amqp_queue_plan plan = {0};
     struct amqp_argument_error error;
     struct queue_settings settings;
-    char reason[REASON_SIZE];
+    struct error invalid;
     if (!check_name(t))
         return;
     json_t *queue = without_undefined_type(item);
@@ -329,8 +329,8 @@ static void translate_queue(struct translator *t, const json_t *item)
         omit_for_argument(t, &error);
     else if (plan.is_transient)
         omit_transient(t);
-    else if (queue_settings_parse(&settings, plan.settings, plan.setting_count, reason, sizeof(reason)) != 0)
-        omit(t, reason);
+    else if (queue_settings_parse(&settings, plan.settings, plan.setting_count, &invalid) != 0)
+        omit(t, error_describe(&invalid));
     else
         declare(t, "queues", queue, &plan.declaration);
     amqp_queue_plan_close(&plan);

@@ -405,7 +405,7 @@ static bool fits(const struct metadata *m, const struct vhost_entry *vhost,
 bool metadata_policy_fits(const struct metadata *m, const struct policy *p)
 {
     const struct vhost_entry *vhost = tables_vhost(&m->queues, p->vhost);
-    struct pattern *pattern = pattern_create(p->pattern, NULL, 0);
+    struct pattern *pattern = pattern_create(p->pattern, NULL);
     bool is_fitting = pattern != NULL && fits(m, vhost, find(vhost, p->name, p->is_operator), pattern);
     pattern_destroy(pattern);
     return is_fitting;
@@ -435,7 +435,7 @@ static uint64_t sum_steps(const struct vhost_entry *v, const struct policy *put,
     if (v == NULL)
         return 0;
     const struct policy_entry *replaced = put != NULL ? find(v, put->name, put->is_operator) : NULL;
-    struct pattern *pattern = put != NULL ? pattern_create(put->pattern, NULL, 0) : NULL;
+    struct pattern *pattern = put != NULL ? pattern_create(put->pattern, NULL) : NULL;
     uint64_t steps = pattern != NULL ? steps_of(v, put->targets, pattern) : 0;
     pattern_destroy(pattern);
     for (size_t i = 0; i < v->policies.count; i++) {
@@ -479,8 +479,8 @@ static struct policy_entry *entry_create(const Flotilla__PolicyRecord *original)
                               r->pattern,  r->priority,   r->targets,
                               p->settings, r->n_settings, .rabbitmq = r->rabbitmq};
     p->meta.implies = r->implies;
-    if (policy_check(&p->meta, NULL, 0) == 0) {
-        p->pattern = pattern_create(r->pattern, NULL, 0);
+    if (policy_check(&p->meta, NULL, NULL) == 0) {
+        p->pattern = pattern_create(r->pattern, NULL);
         p->upgraded_text = rabbitmq_policy_upgrade(&p->meta, p->settings);
     }
     return p;

@@ -188,7 +188,7 @@ static int check_consumer_change(const struct metadata *m, const struct queue_me
     struct queue_settings settings;
     for (size_t i = 0; i < set->count; i++)
         plain[i] = (struct queue_setting){set->items[i]->name, set->items[i]->value};
-    int rc = queue_settings_parse(&settings, plain, set->count, NULL, 0);
+    int rc = queue_settings_parse(&settings, plain, set->count, NULL);
     return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings, rules);
 }
 

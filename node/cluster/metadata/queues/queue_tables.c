@@ -374,8 +374,7 @@ static bool has_valid_settings(const Flotilla__ExchangeRecord *record)
 {
     struct label_usage usage = {0};
     for (size_t i = 0; i < record->n_settings; i++)
-        if (exchange_setting_check(&usage, record->settings[i]->name, record->settings[i]->value, NULL, 0) !=
-            0)
+        if (exchange_setting_check(&usage, record->settings[i]->name, record->settings[i]->value, NULL) != 0)
             return false;
     return is_storable(record->management, RULES_OF_EXCHANGES);
 }
@@ -503,7 +502,7 @@ static int parse_settings(const Flotilla__QueueRecord *record, struct queue_sett
     if (!is_storable(record->management, RULES_OF_QUEUES))
         return ERR_INVALID_CONFIG;
     uint32_t rules = record->management != NULL ? record->management->rules : 0;
-    int rc = queue_settings_parse(settings, set, record->n_settings, NULL, 0);
+    int rc = queue_settings_parse(settings, set, record->n_settings, NULL);
     return rc == 0 && rules_conflict(rules, settings) != NULL ? ERR_INVALID_CONFIG : rc;
 }
 

@@ -71,13 +71,15 @@ static int check_settings(struct definition_op *op, const struct exchange_meta *
         return op_fail(op, ERR_INVALID_CONFIG, "an exchange has at most %d labels", LABELS_MAX);
     for (size_t i = 0; former != NULL && i < former->set_count; i++)
         if (!is_named(e->set, e->set_count, former->set[i].name))
-            (void)exchange_setting_check(&usage, former->set[i].name, former->set[i].value, NULL, 0);
+            (void)exchange_setting_check(&usage, former->set[i].name, former->set[i].value, NULL);
     bool is_valid = management_merge(&merged, former != NULL ? &former->management : NULL, &e->management,
                                      RULES_OF_EXCHANGES, reason, sizeof reason) == 0;
-    for (size_t i = 0; is_valid && i < e->set_count; i++)
-        is_valid =
-            exchange_setting_check(&usage, e->set[i].name, e->set[i].value, reason, sizeof reason) == 0 &&
-            check_document(op, &e->set[i], reason, sizeof reason);
+    for (size_t i = 0; is_valid && i < e->set_count; i++) {
+        struct error error;
+        if (exchange_setting_check(&usage, e->set[i].name, e->set[i].value, &error) != 0)
+            return op_fail(op, error.code, "%s", error_describe(&error));
+        is_valid = check_document(op, &e->set[i], reason, sizeof reason);
+    }
     return is_valid ? 0 : op_fail(op, ERR_INVALID_CONFIG, "%s", reason);
 }
 
@@ -168,9 +170,10 @@ static int evaluate_alter(struct definition_op *op)
         return rc;
     if (e == NULL || e->type != change->type)
         return op_missing(op, ERR_UNKNOWN_EXCHANGE, op->name);
+    struct error error;
     for (size_t i = 0; i < change->set_count; i++) /* Resetting an unknown name would have no effect. */
-        if (exchange_setting_check(NULL, change->set[i].name, NULL, detail, sizeof detail) != 0)
-            return op_fail(op, ERR_INVALID_CONFIG, "%s", detail);
+        if (exchange_setting_check(NULL, change->set[i].name, NULL, &error) != 0)
+            return op_fail(op, error.code, "%s", error_describe(&error));
     if (queue_settings_difference(e->set, e->set_count, change->set, change->set_count) == NULL &&
         !management_differs(&e->management, &change->management))
         return op_unchanged(op);

@@ -106,7 +106,7 @@ static void check_readable(void *data, const struct queue_meta *q)
 /* A policy can turn the messages of its queues into dead letters, and no right overrides a queue's Policy. */
 static int require_readable_queues(struct definition_op *op)
 {
-    struct unreadable_search s = {op, pattern_create(op->policy->pattern, NULL, 0), NULL};
+    struct unreadable_search s = {op, pattern_create(op->policy->pattern, NULL), NULL};
     metadata_each_queue_of_vhost(op_metadata(op), op->vhost, check_readable, &s);
     pattern_destroy(s.pattern);
     if (s.found == NULL)
@@ -174,12 +174,13 @@ int op_check_matching_time(struct definition_op *op, bool is_stream)
 static int evaluate_put(struct definition_op *op)
 {
     const struct policy *p = op->policy;
-    char reason[POLICY_REASON_SIZE], detail[AUDITED_DETAIL_SIZE];
+    struct error error;
+    char detail[AUDITED_DETAIL_SIZE];
     int rc = require_change(op);
     if (rc != 0)
         return rc;
-    if ((rc = policy_check(p, reason, sizeof reason)) != 0)
-        return op_fail(op, rc, "%s '%s': %s", op->kind, op->name, reason);
+    if ((rc = policy_check(p, NULL, &error)) != 0)
+        return op_fail(op, rc, "%s '%s': %s", op->kind, op->name, error_describe(&error));
     if ((rc = require_destination(op)) != 0)
         return rc;
     if (!metadata_has_vhost(op_metadata(op), op->vhost))

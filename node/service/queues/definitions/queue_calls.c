@@ -30,10 +30,10 @@ static int check_count(struct definition_op *op, size_t count)
 static int parse_settings(struct definition_op *op, const struct queue_setting *set, size_t count,
                           struct queue_settings *settings)
 {
-    char reason[256];
-    int rc = queue_settings_parse(settings, set, count, reason, sizeof(reason));
+    struct error error;
+    int rc = queue_settings_parse(settings, set, count, &error);
     if (rc != 0)
-        return fail_for_queue(op, rc, reason);
+        return fail_for_queue(op, rc, error_describe(&error));
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
     return 0;
@@ -331,7 +331,7 @@ static const char *find_difference(const struct definition_op *op, const struct 
                                    size_t count)
 {
     struct queue_settings own;
-    (void)queue_settings_parse(&own, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&own, q->set, q->set_count, NULL);
     if (d->origin != SETTINGS_OF_PROTOCOL) {
         const struct policy_subject subject = queue_policy_subject(q);
         struct policy_outcome implied;
@@ -725,7 +725,7 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
         return rc;
     /* A value that a policy hides now takes effect when that policy is deleted. */
     struct queue_settings before;
-    (void)queue_settings_parse(&before, q->set, q->set_count, NULL, 0);
+    (void)queue_settings_parse(&before, q->set, q->set_count, NULL);
     return after.count > 0 && adds_dead_letters(&before, &settings) ? require_dead_letter_flow(op, &settings)
                                                                     : 0;
 }

@@ -135,7 +135,7 @@ static void edit_and_redrive(struct edit_op *op)
         finish(op, ERR_UNKNOWN_QUEUE, "queue '%s' has been deleted", op->req->target_name);
         return;
     }
-    char reason[256];
+    struct error error;
     snprintf(op->entry.user, sizeof(op->entry.user), "%s", session->is_authenticated ? session->user : "");
     snprintf(op->entry.queue, sizeof(op->entry.queue), "%s", op->req->queue);
     snprintf(op->entry.target, sizeof(op->entry.target), "%s", target->name);
@@ -149,11 +149,11 @@ static void edit_and_redrive(struct edit_op *op)
         changes.value = op->value.encoded.data;
         changes.value_size = op->value.encoded.size;
     }
-    int status = edit_apply(&op->edited, &op->original, &changes, &op->entry, reason, sizeof(reason));
+    int status = edit_apply(&op->edited, &op->original, &changes, &op->entry, &error);
     const struct record *edited = &op->edited.record;
     int64_t limit = target->settings.max_message_bytes;
     if (status != 0) {
-        finish(op, status, "%s", reason);
+        finish(op, status, "%s", error_describe(&error));
     } else if (limit != QUEUE_NO_LIMIT && (int64_t)edited->value_size > limit) {
         finish(op, ERR_TOO_LARGE, "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'",
                edited->value_size, limit, target->name);

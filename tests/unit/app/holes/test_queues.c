@@ -142,9 +142,8 @@ static bool format_sample(const struct queue_setting_key *key, char *text, size_
     for (size_t i = 0; i < sizeof values / sizeof *values && !is_free_text; i++) {
         const struct queue_setting setting = {key->name, values[i]};
         struct queue_settings parsed;
-        char reason[256];
         if (strcmp(values[i], key->default_value) != 0 &&
-            queue_settings_parse(&parsed, &setting, 1, reason, sizeof reason) == 0)
+            queue_settings_parse(&parsed, &setting, 1, NULL) == 0)
             return snprintf(text, size, "%s=%s", key->name, values[i]) > 0;
     }
     return false;

@@ -52,8 +52,7 @@ static void test_arguments_become_valid_settings(void **state)
             used += sprintf(text + used, "%s %s=%s", k == plan.given_count ? " |" : "", plan.settings[k].name,
                             plan.settings[k].value);
         assert_string_equal(text, cases[i].settings);
-        assert_int_equal(
-            queue_settings_parse(&settings, plan.settings, plan.setting_count, text, sizeof(text)), 0);
+        assert_int_equal(queue_settings_parse(&settings, plan.settings, plan.setting_count, NULL), 0);
         amqp_queue_plan_close(&plan);
     }
 }

@@ -220,7 +220,7 @@ static void test_altered_queue_differs_from_its_declaration(void **state)
     json_t *queue = parse("{'arguments': {%s}}", QUORUM ", 'x-max-length': 5, 'x-delayed-retry-min': 5");
     (void)state;
     assert_true(amqp_plan_queue_json(&plan, queue, &error));
-    assert_int_equal(queue_settings_parse(&own, plan.settings, plan.setting_count, NULL, 0), 0);
+    assert_int_equal(queue_settings_parse(&own, plan.settings, plan.setting_count, NULL), 0);
     own.max_length = 6;
     json_t *names = rabbitmq_altered_settings(plan.declaration.data, plan.declaration.size, &own);
     assert_int_equal(json_array_size(names), 1);
@@ -278,7 +278,7 @@ static void assert_settings(const struct queue_settings *actual, const char *exp
     size_t count = 0;
     json_object_foreach (object, name, value)
         set[count++] = (struct queue_setting){name, json_string_value(value)};
-    assert_int_equal(queue_settings_parse(&settings, set, count, NULL, 0), 0);
+    assert_int_equal(queue_settings_parse(&settings, set, count, NULL), 0);
     for (size_t i = 0; i < count; i++)
         if (!queue_settings_agree(actual, &settings, set[i].name))
             fail_msg("row %zu: %s is not %s", row, set[i].name, set[i].value);
