@@ -1,6 +1,6 @@
 /* Implements the public producer, which copies records into the accumulator and manages the core producer. */
 #include "client/api/producer.h"
-#include "client/core/content.h"
+#include "client/core/base/content.h"
 #include "client/include/flotilla_transactions.h"
 
 enum { HEADERS_ON_STACK = 16, CLOSE_TIMEOUT_MS = 3000 };

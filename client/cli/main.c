@@ -1,12 +1,12 @@
 /* Entry point of the flotilla program: finds the sub-command and runs it. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/dispatch/commands.h"
+#include "client/cli/dispatch/man.h"
+#include "client/cli/dispatch/spellings.h"
+#include "client/cli/dispatch/unknown_command.h"
 #include "client/cli/pipe/child.h"
 #include "client/cli/pipe/steps.h"
-#include "client/cli/usage/spellings.h"
-#include "client/cli/usage/unknown_command.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
-#include "client/cli/util/man.h"
 
 #include "proto/util/standard_fds.h"
 #include "proto/version.h"

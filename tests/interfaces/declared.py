@@ -80,7 +80,7 @@ def commands():
     of_settings = {"FLOTILLA_" + name.upper().replace("-", "_") for name in re.findall(r"^node (\S+):", "\n".join(settings()), re.M)}
     yield from (f"variable {name}" for name in set(variables) - of_settings)
     yield from (f"variable of a job: {part}" for part in re.findall(r'"([A-Z_]+)"', source("client/cli/queues/job.c")))
-    yield from enum_values(source("client/cli/cli.h", "node/app/main.c"), lambda name, _: name in ("cli_exit", "exit_status"))
+    yield from enum_values(source("client/cli/base/cli.h", "node/app/main.c"), lambda name, _: name in ("cli_exit", "exit_status"))
 
 
 def files():

@@ -1,5 +1,6 @@
 /* interface_tables NAME: prints one group of the programs' tables for declared.py. */
-#include "client/cli/cli.h"
+#include "client/cli/base/option_spellings.h"
+#include "client/cli/dispatch/commands.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/app/frontends.h"
@@ -10,9 +11,9 @@
 #include "proto/reserved_headers.h"
 
 /* These files keep their tables private. Two of their names would collide. */
-#include "client/cli/usage/spellings.c"
+#include "client/cli/dispatch/spellings.c"
 #define parse_choice parse_option_choice
-#include "client/core/options.c"
+#include "client/core/base/options.c"
 #undef parse_choice
 #undef BOOLEAN
 #include "node/monitor/alert.c"

@@ -1,7 +1,7 @@
 /* The commands `flotilla acl grant`, `deny`, `revoke`, `list` and `delegate`. */
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 
 #include "proto/security/access_json.h"
 #include <inttypes.h>

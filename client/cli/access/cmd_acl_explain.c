@@ -1,7 +1,7 @@
 /* The command `flotilla acl explain`. The node's authorizer decides; this file only presents its verdicts. */
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "proto/util/memory.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* The `flotilla quota` commands: set, list, delete and assign. */
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 
 #include <string.h>
 

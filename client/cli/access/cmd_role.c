@@ -1,6 +1,6 @@
 /* The commands `flotilla role`. `flotilla acl` changes the rules of a role. */
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/usage/deletion.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* The commands `flotilla user list`, `describe`, `delete` and `whoami`. */
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/usage/deletion.h"
 
 #include "proto/security/access_json.h"

@@ -1,6 +1,6 @@
 /* The commands `flotilla user key create`, `list` and `delete`. */
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 

@@ -1,7 +1,7 @@
 /* The `flotilla user` commands that set a password: create, password and verifier. */
 #include "client/cli/access/new_password.h"
 #include "client/cli/access/report.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 
 #include "proto/security/acl.h"
 #include "proto/security/password_length.h"

@@ -4,7 +4,7 @@
 #ifndef CLI_ACCESS_NEW_PASSWORD_H
 #define CLI_ACCESS_NEW_PASSWORD_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/security/scram.h"
 #include <jansson.h>
 

@@ -2,7 +2,6 @@
  */
 #include "client/cli/apply/apply.h"
 #include "client/cli/apply/load.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/removals.h"

@@ -2,7 +2,6 @@
 #include "client/cli/backup/archive_url.h"
 #include "client/cli/backup/remote_copy.h"
 #include "client/cli/backup/state_choice.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/interrupt.h"

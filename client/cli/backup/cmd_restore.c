@@ -4,7 +4,6 @@
 #include "client/cli/backup/remote_copy.h"
 #include "client/cli/backup/restore_clone.h"
 #include "client/cli/backup/state_choice.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"

@@ -1,6 +1,5 @@
 /* The commands `flotilla bench produce`, `consume` and `e2e`, which measure a running cluster. */
 #include "client/cli/bench/load.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/util/connect.h"
 

@@ -1,6 +1,6 @@
 /* Times synced appends to a temporary file. */
 #include "client/cli/bench/disk.h"
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

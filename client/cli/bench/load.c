@@ -1,7 +1,7 @@
 /* Load generators: sustained, one record in flight, open loop with a concurrent consumer, and consume
  * only. */
 #include "client/cli/bench/load.h"
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/util/memory.h"
 
 #include <pthread.h>

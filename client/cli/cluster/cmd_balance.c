@@ -1,6 +1,6 @@
 /* The commands `flotilla cluster balance` and `flotilla cluster moves`. */
-#include "client/cli/cluster/placement.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
+#include "client/cli/util/placement.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The `flotilla cluster` commands: status, drain, check-stop, upgrade, log-level and throttle. */
+#include "client/cli/cluster/node_argument.h"
 #include "client/cli/cluster/node_control.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 #include "proto/node_id.h"
 
@@ -235,17 +235,6 @@ static int status(const struct cli_command *self, int argc, char **argv)
     rc = cli_member_is_true(cluster, "healthy") ? CLI_OK : CLI_UNHEALTHY;
     json_decref(cluster);
     return rc;
-}
-
-uint32_t cli_parse_node(const struct cli_command *self, const char *text)
-{
-    char *end;
-    unsigned long id = strtoul(text, &end, 10);
-    if (end == text || *end != 0 || id == 0 || id > HOST_ID_MAX) {
-        cli_error(self, "\"%s\" is not a node id; `flotilla cluster status` lists the nodes", text);
-        return 0;
-    }
-    return (uint32_t)id;
 }
 
 /* Parses the arguments of a command that takes one node's id. Returns -1 with `*id` set, or the exit status.

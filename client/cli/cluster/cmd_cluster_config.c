@@ -1,5 +1,4 @@
 /* The `flotilla cluster config` commands: get, set and unset. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/usage/settings.h"
 #include "client/cli/util/operation.h"
 

@@ -1,5 +1,4 @@
 /* The commands that show the last hour of a topic, a queue or a consumer group. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 #include <time.h>
 

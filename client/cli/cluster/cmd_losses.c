@@ -1,5 +1,4 @@
 /* `flotilla cluster losses` and `flotilla cluster accept-loss`. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"
 #include <inttypes.h>

@@ -1,5 +1,4 @@
 /* The commands that show alerts, and that list and close client connections. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 #include <inttypes.h>
 

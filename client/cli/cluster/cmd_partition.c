@@ -1,7 +1,6 @@
 /* The `flotilla partition` commands: list and move. */
-#include "client/cli/cluster/placement.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
+#include "client/cli/util/placement.h"
 
 #include <ctype.h>
 #include <stdlib.h>

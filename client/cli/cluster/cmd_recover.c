@@ -1,5 +1,4 @@
 /* `flotilla cluster recover`: continues from the survivors after a majority of the nodes is lost for good. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/connect.h"
 #include "flotilla_admin.h"

@@ -1,7 +1,8 @@
 /* The commands `flotilla cluster decommission` and `flotilla cluster remove`. */
-#include "client/cli/cluster/placement.h"
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
+#include "client/cli/cluster/node_argument.h"
 #include "client/cli/util/interrupt.h"
+#include "client/cli/util/placement.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,4 @@
 /* The command `flotilla api`, which lists, describes and runs the nodes' operations. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 #include <limits.h>
 #include <string.h>

@@ -1,6 +1,5 @@
 /* The `flotilla context` commands, which manage named connection profiles. None of them connects to a cluster
  * or opens a file with a secret. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 
 #include "proto/security/secret.h"

@@ -1,5 +1,5 @@
 /* The commands `flotilla log dump` and `verify`, which read a node's files offline. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/util/record_json.h"
 
 #include "node/storage/inspect/inspect.h"

@@ -1,5 +1,4 @@
 /* The command `flotilla trace`, which shows the messages with one id as a time line. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/util/operation.h"
 #include "proto/security/base64.h"

@@ -1,6 +1,6 @@
 /* The command `flotilla demo`. It sends orders to four consumer groups, kills a node halfway through, and
  * verifies that every group received every acknowledged order. It then uses a queue (mails.h). */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/demo/mails.h"
 #include "client/cli/demo/source.h"
 #include "client/cli/demo/view.h"

@@ -1,7 +1,7 @@
 /* The demo's welcome mails; see mails.h. */
 #include "client/cli/demo/mails.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/redrive.h"
 #include "proto/queue/death.h"
 #include "proto/queue/message.h"

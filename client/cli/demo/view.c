@@ -1,7 +1,7 @@
 /* Draws the demo's progress as a terminal dashboard or as plain lines. */
 #include "client/cli/demo/view.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <langinfo.h>

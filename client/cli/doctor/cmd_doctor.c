@@ -1,6 +1,6 @@
 /* The command `flotilla doctor`, which checks a node's host and settings before or while the node runs,
  * or collects a bundle from a cluster. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/doctor/bundle.h"
 #include "client/cli/doctor/doctor.h"
 #include "node/app/frontends.h"

@@ -3,7 +3,7 @@
 #ifndef CLI_DOCTOR_DOCTOR_H
 #define CLI_DOCTOR_DOCTOR_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "node/config/config.h"
 
 enum doctor_state { DOCTOR_FINE, DOCTOR_CONSIDER, DOCTOR_CHANGE }; /* Ordered by increasing severity. */

@@ -1,7 +1,7 @@
 /* Finds the files that recovery has set aside. It reads the data directory, so the node need not run. */
 #include "client/cli/doctor/doctor.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/damaged_files.h"
 #include "proto/node_id.h"

@@ -13,7 +13,7 @@
 #ifndef CLI_INIT_CLUSTER_FILES_H
 #define CLI_INIT_CLUSTER_FILES_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/files.h"
 #include "client/cli/util/port_options.h"
 

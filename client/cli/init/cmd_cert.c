@@ -1,6 +1,6 @@
 /* The `flotilla cert` commands, which issue and revoke certificates with the CA that `flotilla init` created.
  */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/crl.h"
 
 #include <dirent.h>

@@ -1,5 +1,5 @@
 /* The command `flotilla cert node`, which adds the directory of a new node to those of `flotilla init`. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/cluster_files.h"
 
 #include "node/config/settings.h"

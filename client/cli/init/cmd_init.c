@@ -1,5 +1,5 @@
 /* The command `flotilla init`, which creates the keys and the configuration of a secure cluster. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/cluster_files.h"
 
 #include "node/config/settings.h"

@@ -2,7 +2,7 @@
  *
  * The node and `flotilla apply` are child processes in their own sessions, and die with this one. All signals
  * that matter are blocked, and the command reads them from one descriptor whenever it waits. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/dev_ports.h"
 #include "client/cli/local/dev_settings.h"

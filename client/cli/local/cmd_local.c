@@ -1,9 +1,9 @@
 /* The `flotilla local` commands, which run a cluster on this machine and inject faults into it. */
-#include "client/cli/commands/commands.h"
-#include "client/cli/demo/shop.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/workload/shop.h"
 #include "client/context/profile.h"
 
 #include "proto/node_id.h"

@@ -3,7 +3,7 @@
 #ifndef CLI_LOCAL_DEV_SETTINGS_H
 #define CLI_LOCAL_DEV_SETTINGS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 
 /* Returns false, after printing an error for each, if the environment or `options` has settings that the
  * command cannot obey. The node checks the values of the others. */

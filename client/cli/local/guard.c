@@ -1,7 +1,7 @@
 /* The thread that cleans up and exits when the process is interrupted. */
 #include "client/cli/local/guard.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/util/interrupt.h"
 #include <stdlib.h>
 #include <unistd.h>

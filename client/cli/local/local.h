@@ -18,7 +18,7 @@
 #ifndef CLI_LOCAL_LOCAL_H
 #define CLI_LOCAL_LOCAL_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/context/profile.h"
 #include "node/app/frontends.h"
 #include <jansson.h>

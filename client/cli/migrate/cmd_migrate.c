@@ -1,5 +1,5 @@
 /* The commands `flotilla migrate check`, `run`, `status` and `cutover`; see source.h. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/migrate/report.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 #include "client/cli/pipe/child.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/local/local.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 #include "client/cli/pipe/dry_run.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/util/record_json.h"
 #include <errno.h>
 #include <stdlib.h>

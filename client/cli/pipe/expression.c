@@ -1,6 +1,6 @@
 #include "client/cli/pipe/expression.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/pipe/number.h"
 #include "proto/util/memory.h"
 #include <ctype.h>

@@ -11,7 +11,7 @@
  * RESULT has the results of the first inputs, at least one. */
 #include "client/cli/pipe/interpreter.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/arena.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

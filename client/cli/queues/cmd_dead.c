@@ -1,6 +1,6 @@
 /* The `flotilla queue dead` commands, which take the name of the queue from which the dead letters came, and
  * scan the queue that holds them. `flotilla queue move` is their redrive for any messages of a queue. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/redrive.h"
 #include "client/cli/schemas/encoding.h"

@@ -1,5 +1,5 @@
 /* The `flotilla exchange` commands: create, list, describe, delete, bind and unbind. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 

@@ -1,5 +1,5 @@
 /* The `flotilla policy` commands: set, list, describe and delete. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/removals.h"

@@ -1,10 +1,9 @@
 /* The commands that change a queue: create, alter, pause, resume, purge, seek and delete. */
-#include "client/cli/cluster/placement.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/removals.h"
 #include "client/cli/usage/settings.h"
+#include "client/cli/util/placement.h"
 #include "client/cli/util/position.h"
 
 #include "proto/queue/settings.h"

@@ -1,5 +1,5 @@
 /* The commands `flotilla queue list`, `flotilla queue describe` and `flotilla queue consumers`. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/consumers.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/settings.h"

@@ -1,5 +1,5 @@
 /* The commands `flotilla queue receive` and `flotilla queue peek`. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/scan.h"
 #include "client/cli/util/interrupt.h"

@@ -1,5 +1,5 @@
 /* The commands that send messages: `queue send`, `exchange publish` and `request`. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/schemas/decoding.h"
 #include "client/cli/schemas/encoding.h"

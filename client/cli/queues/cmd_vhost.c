@@ -1,5 +1,4 @@
 /* The `flotilla vhost` commands: create, list and delete. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
 

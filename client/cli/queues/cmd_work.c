@@ -1,6 +1,6 @@
 /* The commands `flotilla queue work` and `flotilla reply`, which run a command for each message. Each of the
  * --concurrency workers is a thread that receives a message, runs the job, and settles the message. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/job.h"
 #include "client/cli/util/interrupt.h"

@@ -1,5 +1,4 @@
 /* The `flotilla schema` commands: register, check, list, show, config and delete. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/schemas/schema_file.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"

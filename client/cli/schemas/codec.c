@@ -1,6 +1,6 @@
 #include "client/cli/schemas/codec.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "schema/format.h"

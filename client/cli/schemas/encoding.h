@@ -2,7 +2,7 @@
 #ifndef CLI_SCHEMAS_ENCODING_H
 #define CLI_SCHEMAS_ENCODING_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/schemas/codec.h"
 
 struct field_encoding {

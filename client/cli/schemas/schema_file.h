@@ -3,7 +3,7 @@
 #ifndef CLI_SCHEMAS_SCHEMA_FILE_H
 #define CLI_SCHEMAS_SCHEMA_FILE_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "flotilla_schemas.h"
 #include "proto/arena.h"
 

@@ -1,7 +1,6 @@
 /* The command `flotilla top`, which shows a cluster's nodes, topics, consumer groups and queues live.
  *
  * The command changes no lasting state of the terminal, so any signal may end it. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/top/snapshot.h"
 

@@ -2,7 +2,7 @@
 #ifndef CLIENT_CLI_TOPICS_ASSIGNMENT_H
 #define CLIENT_CLI_TOPICS_ASSIGNMENT_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 
 struct assigned_partition {
     char topic[256];

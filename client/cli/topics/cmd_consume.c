@@ -1,5 +1,4 @@
 /* The command `flotilla consume`, which prints records as lines of text or JSON. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/schemas/decoding.h"
 #include "client/cli/topics/assignment.h"
 #include "client/cli/topics/last_records.h"

@@ -1,5 +1,5 @@
 /* The commands `flotilla group list`, `describe`, `members`, `reset`, `remove-member` and `delete`. */
-#include "client/cli/commands/commands.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/topics/group_list.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/position.h"

@@ -1,5 +1,4 @@
 /* The command `flotilla produce`, which sends each argument or input line as a record. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/schemas/encoding.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"

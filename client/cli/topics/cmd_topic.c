@@ -1,10 +1,9 @@
 /* The `flotilla topic` commands: create, list, describe, alter and delete. */
-#include "client/cli/cluster/placement.h"
-#include "client/cli/commands/commands.h"
 #include "client/cli/topics/topic_usage.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/settings.h"
 #include "client/cli/util/operation.h"
+#include "client/cli/util/placement.h"
 
 #include "client/cli/queues/display.h"
 #include <inttypes.h>

@@ -1,5 +1,4 @@
 /* The `flotilla topic` commands that use the index of a JetStream stream. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"
 

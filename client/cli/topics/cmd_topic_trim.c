@@ -1,5 +1,4 @@
 /* The command `flotilla topic trim`, which deletes the oldest records of a topic. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"

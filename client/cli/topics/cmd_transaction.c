@@ -1,5 +1,4 @@
 /* The commands `flotilla transaction list`, `describe` and `abort`. */
-#include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
 
 #include <inttypes.h>

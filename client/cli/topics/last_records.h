@@ -6,7 +6,7 @@
 #ifndef CLIENT_CLI_TOPICS_LAST_RECORDS_H
 #define CLIENT_CLI_TOPICS_LAST_RECORDS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "flotilla.h"
 
 struct last_records_query {

@@ -2,7 +2,7 @@
 #ifndef CLI_USAGE_SETTINGS_H
 #define CLI_USAGE_SETTINGS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "proto/util/setting_value.h"
 #include <jansson.h>
 

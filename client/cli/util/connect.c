@@ -1,8 +1,8 @@
 /* Creates clients for commands and turns library errors into messages and exit statuses. */
 #include "client/cli/util/connect.h"
 
-#include "client/cli/usage/wrong_kind.h"
 #include "client/cli/util/waits.h"
+#include "client/cli/util/wrong_kind.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"
 #include <ctype.h>

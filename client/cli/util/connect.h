@@ -3,9 +3,9 @@
 #ifndef CLI_UTIL_CONNECT_H
 #define CLI_UTIL_CONNECT_H
 
-#include "client/cli/cli.h"
-#include "client/cli/usage/wrong_address.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/util/prompt.h"
+#include "client/cli/util/wrong_address.h"
 #include "client/context/context.h"
 #include "flotilla.h"
 #include <jansson.h>

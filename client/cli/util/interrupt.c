@@ -1,7 +1,7 @@
 /* The signal handlers and the timer behind interrupt.h. */
 #include "client/cli/util/interrupt.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>

@@ -2,7 +2,7 @@
 #ifndef CLI_UTIL_PORT_OPTIONS_H
 #define CLI_UTIL_PORT_OPTIONS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "node/app/frontends.h"
 
 enum { PORT_NOT_SET = -1 };

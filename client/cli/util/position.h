@@ -2,7 +2,7 @@
 #ifndef CLI_UTIL_POSITION_H
 #define CLI_UTIL_POSITION_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "flotilla.h"
 
 #define POSITION_TIME_HELP "a time (2026-03-01T10:00:00 in UTC, or 2026-03-01T11:00:00+01:00)"

@@ -3,7 +3,7 @@
 #ifndef CLI_UTIL_PROGRESS_H
 #define CLI_UTIL_PROGRESS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 
 /* Start with a zeroed struct. The fields are private. */
 struct cli_progress {

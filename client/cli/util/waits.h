@@ -2,7 +2,7 @@
 #ifndef CLI_UTIL_WAITS_H
 #define CLI_UTIL_WAITS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "flotilla.h"
 
 /* Makes a client with these options print its warnings about the bucket and the cluster's role. */

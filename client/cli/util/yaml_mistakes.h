@@ -2,7 +2,7 @@
 #ifndef CLIENT_CLI_UTIL_YAML_MISTAKES_H
 #define CLIENT_CLI_UTIL_YAML_MISTAKES_H
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "node/config/document.h"
 
 /* Returns a counter that prints each mistake as the command's error "PATH:LINE: TEXT". */

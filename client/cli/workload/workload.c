@@ -1,7 +1,7 @@
 /* The producer and reader threads of the test workload. */
 #include "client/cli/workload/workload.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "flotilla.h"
 #include <string.h>
 

@@ -155,7 +155,8 @@ void core_consumer_destroy(struct core_consumer *consumer)
     struct core *core = consumer->core;
     struct core_consumer_topic *t;
 
-    core_transactions_drop_consumer(core, consumer);
+    if (consumer->on_destroy != NULL)
+        consumer->on_destroy(core, consumer);
     core_consumer_commits_cancel(consumer);
     core_member_destroy(consumer->member);
     for (uint64_t i = 0; i < consumer->partition_count; i++)
@@ -186,7 +187,7 @@ void core_consumer_wake(struct core_consumer *consumer)
     core_run(consumer->core);
 }
 
-void core_consumers_wake(struct core *core)
+static void wake_all(struct core *core)
 {
     for (struct core_consumer *c = TAILQ_FIRST(&core->consumers); c != NULL; c = TAILQ_NEXT(c, link)) {
         for (struct core_consumer_topic *t = TAILQ_FIRST(&c->topics); t != NULL; t = TAILQ_NEXT(t, link))
@@ -196,3 +197,23 @@ void core_consumers_wake(struct core *core)
         core_member_wake(c->member);
     }
 }
+
+static bool on_frame(struct core_endpoint *e, const struct core_frame *frame)
+{
+    switch (frame->head.type) {
+    case FRAME_PUSH:
+        core_consumer_on_push(e, frame);
+        return true;
+    case FRAME_GROUP_ASSIGNMENT:
+        core_member_on_assignment(e, frame);
+        return true;
+    default:
+        return false;
+    }
+}
+
+const struct core_feature core_consumers_feature = {
+    .wake = wake_all,
+    .on_frame = on_frame,
+    .wants_topic = core_members_want_topic,
+};

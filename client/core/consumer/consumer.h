@@ -8,6 +8,7 @@
 #ifndef CLIENT_CORE_CONSUMER_CONSUMER_H
 #define CLIENT_CORE_CONSUMER_CONSUMER_H
 
+#include "client/core/consumer/consumers.h"
 #include "client/core/consumer/inbox.h"
 
 enum core_consumer_state {
@@ -116,6 +117,8 @@ struct core_consumer {
     /* The commit in flight, or NULL. Allowing only one keeps commits in order. */
     struct core_commit_run *committing;
     int commit_denial; /* The denial that was reported since the last successful commit, or 0. */
+    /* See core_consumer_watch_destruction. May be NULL. */
+    void (*on_destroy)(struct core *core, const struct core_consumer *consumer);
 };
 
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,
@@ -169,5 +172,10 @@ void core_consumer_commits_cancel(struct core_consumer *consumer);
 /* Makes the coordinator reject the pending commits of a lost membership. Their epoch is no protection,
  * because a restored group issues it again. */
 void core_consumer_commits_fence(struct core_consumer *consumer);
+/* These two functions handle a PUSH frame and a GROUP_ASSIGNMENT frame. */
+void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *frame);
+void core_member_on_assignment(struct core_endpoint *e, const struct core_frame *frame);
+/* Returns true if a group member has an assignment for this topic id that it has not applied yet. */
+bool core_members_want_topic(struct core *core, const uint8_t *id);
 
 #endif

@@ -14,7 +14,7 @@
 #ifndef CLIENT_CORE_CONSUMER_INBOX_H
 #define CLIENT_CORE_CONSUMER_INBOX_H
 
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "proto/batch.h"
 #include <stdatomic.h>
 

@@ -2,9 +2,9 @@
 #ifndef CLIENT_CORE_CONSUMER_INBOX_INTERNAL_H
 #define CLIENT_CORE_CONSUMER_INBOX_INTERNAL_H
 
+#include "client/core/base/notify.h"
+#include "client/core/base/wait.h"
 #include "client/core/consumer/inbox.h"
-#include "client/core/notify.h"
-#include "client/core/wait.h"
 
 struct inbox_partition {
     TAILQ_ENTRY(inbox_partition) link;

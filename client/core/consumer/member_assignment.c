@@ -33,13 +33,12 @@ void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *c
     m->must_report_owned = true;
 }
 
-bool core_members_want_topic(struct core *core, const ProtobufCBinaryData *id)
+bool core_members_want_topic(struct core *core, const uint8_t *id)
 {
     for (struct core_consumer *c = TAILQ_FIRST(&core->consumers); c != NULL; c = TAILQ_NEXT(c, link))
         for (size_t i = 0; c->member != NULL && c->member->targets_changed && i < c->member->target_count;
              i++)
-            if (id->len == CORE_TOPIC_ID_SIZE &&
-                memcmp(c->member->targets[i].topic_id, id->data, CORE_TOPIC_ID_SIZE) == 0)
+            if (memcmp(c->member->targets[i].topic_id, id, CORE_TOPIC_ID_SIZE) == 0)
                 return true;
     return false;
 }

@@ -83,3 +83,9 @@ void core_consumer_rewind(struct core_consumer *consumer)
 {
     core_consumer_abandon(consumer, false);
 }
+
+void core_consumer_watch_destruction(struct core_consumer *consumer,
+                                     void (*cb)(struct core *core, const struct core_consumer *consumer))
+{
+    consumer->on_destroy = cb;
+}

@@ -7,7 +7,8 @@
 #ifndef CLIENT_CORE_CONSUMER_STAGED_H
 #define CLIENT_CORE_CONSUMER_STAGED_H
 
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
+#include "client/core/consumer/consumers.h"
 
 const char *core_consumer_group(const struct core_consumer *consumer);
 /* Returns true if the application has not released a batch of records. */
@@ -26,5 +27,8 @@ void core_consumer_rewind(struct core_consumer *consumer);
 /* Works like core_consumer_rewind for a transaction whose producer is gone. If the transaction may have
  * committed, the partitions ask the coordinator for their offsets instead. */
 void core_consumer_abandon(struct core_consumer *consumer, bool may_have_committed);
+/* Makes core_consumer_destroy begin with a call of `cb`, which replaces an earlier one. */
+void core_consumer_watch_destruction(struct core_consumer *consumer,
+                                     void (*cb)(struct core *core, const struct core_consumer *consumer));
 
 #endif

@@ -10,7 +10,7 @@
 #ifndef CLIENT_CORE_PRODUCER_ACCUMULATOR_H
 #define CLIENT_CORE_PRODUCER_ACCUMULATOR_H
 
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "proto/batch.h"
 #include <pthread.h>
 

@@ -2,9 +2,9 @@
 #ifndef CLIENT_CORE_PRODUCER_ACCUMULATOR_INTERNAL_H
 #define CLIENT_CORE_PRODUCER_ACCUMULATOR_INTERNAL_H
 
-#include "client/core/notify.h"
+#include "client/core/base/notify.h"
+#include "client/core/base/wait.h"
 #include "client/core/producer/accumulator.h"
-#include "client/core/wait.h"
 #include <stdatomic.h>
 
 enum {

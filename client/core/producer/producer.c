@@ -192,9 +192,11 @@ void core_producers_wake(struct core *core)
 }
 
 /* Passes a topic's current partition count to the accumulators of all producers. */
-void core_producer_on_topic(struct core *core, struct core_topic *topic)
+static void on_topic(struct core *core, struct core_topic *topic)
 {
     for (struct core_producer *producer = TAILQ_FIRST(&core->producers); producer != NULL;
          producer = TAILQ_NEXT(producer, link))
         accumulator_set_topic(producer->accumulator, topic->name, topic->partition_count, 0, "");
 }
+
+const struct core_feature core_producers_feature = {.wake = core_producers_wake, .on_topic = on_topic};

@@ -8,6 +8,7 @@
 #define CLIENT_CORE_PRODUCER_PRODUCER_H
 
 #include "client/core/producer/accumulator.h"
+#include "client/core/producer/producers.h"
 
 /* How long a leader may try to reach a quorum before it responds with an error. */
 enum { PRODUCER_REQUEST_TIMEOUT_MS = 30000 };
@@ -124,5 +125,7 @@ void core_producer_cancel_id_request(
 bool core_producer_partition_has_id(struct core *core, struct core_producer_partition *p);
 /* Encodes the batch, or updates an encoded batch with its current sequence number. Returns 0 or an error. */
 int core_producer_batch_finish(struct core_batch *batch, struct core_producer_partition *p);
+/* Queues the work of all producers. */
+void core_producers_wake(struct core *core);
 
 #endif

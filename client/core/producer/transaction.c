@@ -296,11 +296,26 @@ static void flush(struct core_transaction *t)
         core_timer_set(&core_of(t)->timers, &t->timer, t->deadline_ns);
 }
 
+/* Detaches a consumer that is being destroyed from its transaction, which fails. */
+static void on_consumer_destroyed(struct core *core, const struct core_consumer *consumer)
+{
+    for (struct core_producer *p = TAILQ_FIRST(&core->producers); p != NULL; p = TAILQ_NEXT(p, link)) {
+        struct core_transaction *t = p->transaction;
+        if (t == NULL || t->consumer != consumer)
+            continue;
+        t->consumer = NULL;
+        if (t->phase == OPEN || t->phase == FLUSHING)
+            transaction_fail(t, "the consumer was destroyed");
+    }
+}
+
 static void step_continue(struct core_transaction *t)
 {
     switch (t->phase) {
     case IDLE:
         t->consumer = t->step.consumer;
+        if (t->consumer != NULL)
+            core_consumer_watch_destruction(t->consumer, on_consumer_destroyed);
         t->permanent_error = 0;
         enter(t, OPEN);
         step_finish(t, 0, "");
@@ -433,18 +448,6 @@ void core_transaction_on_batch(struct core_transaction *t, int status, const cha
         transaction_reject(t, status, message);
     else if (t->phase == FLUSHING)
         core_work_queue(core_of(t), &t->work);
-}
-
-void core_transactions_drop_consumer(struct core *core, const struct core_consumer *consumer)
-{
-    for (struct core_producer *p = TAILQ_FIRST(&core->producers); p != NULL; p = TAILQ_NEXT(p, link)) {
-        struct core_transaction *t = p->transaction;
-        if (t == NULL || t->consumer != consumer)
-            continue;
-        t->consumer = NULL;
-        if (t->phase == OPEN || t->phase == FLUSHING)
-            transaction_fail(t, "the consumer was destroyed");
-    }
 }
 
 /* ---- lifecycle ---- */

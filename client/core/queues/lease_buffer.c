@@ -1,8 +1,8 @@
 /* Tracks a receiver's messages and settlements; see lease_buffer.h. */
 #include "client/core/queues/lease_buffer.h"
-#include "client/core/internal.h"
-#include "client/core/notify.h"
-#include "client/core/wait.h"
+#include "client/core/base/notify.h"
+#include "client/core/base/state.h"
+#include "client/core/base/wait.h"
 #include "proto/util/memory.h"
 
 /* The shares of its lease that a prefetched message may wait before it is returned, and before the lease is

@@ -9,13 +9,15 @@
 #ifndef CLIENT_CORE_QUEUES_QUEUES_H
 #define CLIENT_CORE_QUEUES_QUEUES_H
 
-#include "client/core/core.h"
+#include "client/core/base/feature.h"
 #include "client/include/flotilla_queues.h"
 
 struct core_sender;
 struct core_receiver;
 struct send_buffer;
 struct lease_buffer;
+
+extern const struct core_feature core_queues_feature;
 
 /* Connects the shared state to the driver. Both functions run on any thread, possibly with the mutex held. */
 struct queue_hooks {

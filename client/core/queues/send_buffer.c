@@ -1,7 +1,7 @@
 /* Validates and encodes a sender's messages, and limits their memory; see send_buffer.h. */
 #include "client/core/queues/send_buffer.h"
-#include "client/core/content.h"
-#include "client/core/wait.h"
+#include "client/core/base/content.h"
+#include "client/core/base/wait.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

@@ -6,7 +6,7 @@
 #ifndef CLIENT_CORE_QUEUES_SEND_BUFFER_H
 #define CLIENT_CORE_QUEUES_SEND_BUFFER_H
 
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "client/core/queues/queues.h"
 #include "proto/batch.h"
 #include "proto/schema/client_queues.pb-c.h"

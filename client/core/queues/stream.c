@@ -1,5 +1,6 @@
 /* Attaches senders and receivers to a node; see stream.h. */
 #include "client/core/queues/stream.h"
+#include "client/core/queues/queues.h"
 
 static void on_timer(struct core *core, struct core_timer *timer)
 {
@@ -123,8 +124,24 @@ struct core_stream *core_stream_find(struct core_endpoint *e, uint16_t push_type
     return NULL;
 }
 
-void core_streams_wake(struct core *core)
+static void wake_all(struct core *core)
 {
     for (struct core_stream *s = TAILQ_FIRST(&core->streams); s != NULL; s = TAILQ_NEXT(s, link))
         core_work_queue(core, &s->work);
 }
+
+static bool on_frame(struct core_endpoint *e, const struct core_frame *frame)
+{
+    switch (frame->head.type) {
+    case FRAME_QUEUE_DELIVER:
+        core_receiver_on_deliver(e, frame);
+        return true;
+    case FRAME_QUEUE_REPLY:
+        core_sender_on_reply(e, frame);
+        return true;
+    default:
+        return false;
+    }
+}
+
+const struct core_feature core_queues_feature = {.wake = wake_all, .on_frame = on_frame};

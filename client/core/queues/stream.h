@@ -3,7 +3,7 @@
 #ifndef CLIENT_CORE_QUEUES_STREAM_H
 #define CLIENT_CORE_QUEUES_STREAM_H
 
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 
 struct core_stream {
     struct core *core;
@@ -41,5 +41,9 @@ void core_stream_notify(struct core_stream *stream, uint16_t type, const Protobu
 void core_stream_wake_at(struct core_stream *stream, uint64_t at_ns);
 /* Returns the stream that a frame from this endpoint addresses, or NULL if it has detached. */
 struct core_stream *core_stream_find(struct core_endpoint *e, uint16_t push_type, uint64_t id);
+
+/* These two functions handle a QUEUE_DELIVER frame and a QUEUE_REPLY frame. */
+void core_receiver_on_deliver(struct core_endpoint *e, const struct core_frame *frame);
+void core_sender_on_reply(struct core_endpoint *e, const struct core_frame *frame);
 
 #endif

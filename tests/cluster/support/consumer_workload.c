@@ -2,7 +2,7 @@
 #include "tests/cluster/support/consumer_workload.h"
 #include "client/cli/util/operation.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>

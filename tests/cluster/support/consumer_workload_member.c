@@ -1,7 +1,7 @@
 /* Runs one member of the consumer workload as a thread or as a child process. */
 #include "tests/cluster/support/consumer_workload_member.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/local/local.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* Implements the misbehaving connections, the latency probe and the process statistics of crowd.h. */
 #include "tests/cluster/support/crowd.h"
 
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "tests/cluster/support/raw.h"
 #include <errno.h>
 #include <fcntl.h>

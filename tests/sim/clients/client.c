@@ -1,6 +1,6 @@
 /* Connects the client core to simulated streams and timers. */
 #include "tests/sim/clients/client.h"
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Starts consumer group members, injects faults into them, and checks that their groups converge. */
 #include "tests/sim/clients/members.h"
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #ifndef SIM_SECURITY_ACCOUNTS_H
 #define SIM_SECURITY_ACCOUNTS_H
 
-#include "client/core/sasl.h"
+#include "client/core/base/sasl.h"
 #include "node/env/env.h"
 #include "proto/security/acl.h"
 

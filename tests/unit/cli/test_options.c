@@ -1,5 +1,5 @@
 /* Tests option parsing, usage errors, the help text, and the formatting of numbers and tables. */
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/util/position.h"
 #include "proto/util/units.h"
 

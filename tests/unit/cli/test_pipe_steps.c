@@ -1,5 +1,5 @@
 /* Tests the file of a pipe, its steps and its dry run. */
-#include "client/cli/cli.h"
+#include "client/cli/base/cli.h"
 #include "client/cli/pipe/child.h"
 #include "client/cli/pipe/dry_run.h"
 

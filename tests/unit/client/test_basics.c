@@ -6,7 +6,7 @@
 #include <cmocka.h>
 // clang-format on
 #include "client/api/client.h"
-#include "client/core/options.h"
+#include "client/core/base/options.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "client/core/internal.h"
+#include "client/core/base/state.h"
 #include "tests/unit/client/helper_network.h"
 #include <string.h>
 

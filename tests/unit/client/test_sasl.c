@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "client/core/sasl.h"
+#include "client/core/base/sasl.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Runs SaslHandshake and SaslAuthenticate on librdkafka's connections; see scram_login.h. */
 #include "client/cli/migrate/kafka/scram_login.h"
 
-#include "client/core/sasl.h"
+#include "client/core/base/sasl.h"
 #include "proto/kafka/codec.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
