@@ -1,5 +1,5 @@
 #include "node/app/host_shared.h"
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include "node/security/audit.h"
 #include "node/session/host_limits.h"
 #include "node/storage/disk_state.h"

@@ -5,7 +5,7 @@
 #include "node/config/cores.h"
 #include "node/config/security_rules.h"
 #include "node/env/cores/host_shared.h"
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/node_id.h"

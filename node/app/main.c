@@ -12,7 +12,7 @@
 #include "node/env/env_posix.h"
 #include "node/env/heap_trim_timer.h"
 #include "node/env/watchdog.h"
-#include "node/frontend/common/file_budget.h"
+#include "node/frontend/common/ports/file_budget.h"
 #include "node/frontend/http/console.h"
 #include "proto/error.h"
 #include "proto/lost_records.h"

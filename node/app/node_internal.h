@@ -6,7 +6,7 @@
 #include "node/app/node.h"
 #include "node/archive/restore/staging.h"
 #include "node/consensus/consensus.h"
-#include "node/frontend/common/file_budget.h"
+#include "node/frontend/common/ports/file_budget.h"
 #include "node/frontend/common/server.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"

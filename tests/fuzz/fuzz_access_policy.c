@@ -1,6 +1,6 @@
 /* Fuzzes the policies of queues and topics. Adding a permission must not change the rights of a client. */
 #include "node/base/assert.h"
-#include "node/frontend/sqs/permissions.h"
+#include "node/frontend/sqs/call/permissions.h"
 #include <stdlib.h>
 #include <string.h>
 

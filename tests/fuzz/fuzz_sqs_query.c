@@ -1,8 +1,8 @@
 /* Decodes the input as a form of the query protocol, and encodes the error. Also encodes the input as the
  * text of a response. No text may become markup, or contain a character that XML forbids. */
 #include "node/base/assert.h"
-#include "node/frontend/sqs/errors.h"
-#include "node/frontend/sqs/query/codec.h"
+#include "node/frontend/sqs/call/errors.h"
+#include "node/frontend/sqs/query.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

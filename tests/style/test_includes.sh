@@ -121,7 +121,7 @@ only "the routing lease without the gate" '\bcluster_(may_route|await_routing)\(
 only "a lookup that skips the gate" '\bqueue_find_ungated\(|\.skips_gate\b' node/api/operations/queues.c node/service/queues/definitions/definitions.h \
     node/service/queues/definitions/{queue,vhost}_calls.c
 only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|action)->(run|handle)|op->evaluate)\(' node/api/call.c \
-    node/api/operations/topics.c node/frontend/{common/connection,sqs/server,nats/jetstream/request}.c node/service/queues/definitions/definition_op.c tests/
+    node/api/operations/topics.c node/frontend/{common/connection,sqs/server,nats/jetstream/requests/request}.c node/service/queues/definitions/definition_op.c tests/
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
 only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c

@@ -20,7 +20,7 @@ NAME_FIELDS = """action api client client_id condition consumer_group directory 
 # Add a file only if its text cannot cite a secret, or a message's body, key, subject, routing key or headers.
 REVIEWED_FIELDS = {
     "reason": """frontend/common/admission.c frontend/common/connection.c frontend/common/connection_login.c frontend/common/http/http.c
-                 frontend/common/prelogin.c frontend/kafka/groups/consumer_heartbeat.c frontend/kafka/kafka_request.c
+                 frontend/common/prelogin.c frontend/kafka/groups/consumer_heartbeat.c frontend/kafka/connection/kafka_request.c
                  frontend/management/definitions.c frontend/native/dispatch.c queue/runtime_requests.c queue/stream/intake.c
                  service/discovery/auto_create.c service/webhooks/webhooks.c session/login/login_log.c""",
     "subject": "queue/move/move_advisory.c",

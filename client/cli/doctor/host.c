@@ -4,7 +4,7 @@
 #include "client/cli/local/local.h"
 #include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
-#include "node/frontend/common/file_budget.h"
+#include "node/frontend/common/ports/file_budget.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

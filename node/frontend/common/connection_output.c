@@ -2,7 +2,7 @@
  * call. */
 #include "node/base/assert.h"
 #include "node/frontend/common/connection.h"
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Metrics of listeners and connections. Each frontend registers those of its requests. */
-#include "node/frontend/common/listener_metric.h"
+#include "node/frontend/common/ports/listener_metric.h"
 #include "node/frontend/common/server.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -68,15 +68,6 @@ static double read_listener_connections(void *data)
 {
     const struct listener *listener = data;
     return listener->connection_count;
-}
-
-void listener_metric_add(struct metrics *m, struct metric *metric, const struct endpoint *listener,
-                         double (*read)(void *data), void *data)
-{
-    char labels[LISTENER_NAME_SIZE + 64];
-    snprintf(labels, sizeof(labels), "listener=\"%s\",protocol=\"%s\"", listener->name, listener->protocol);
-    metrics_add_gauge(m, metric, "flotilla_listener_connections", "Open client connections, by listener.",
-                      labels, read, data);
 }
 
 void server_metrics_add_listener(struct listener *listener)

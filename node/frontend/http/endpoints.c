@@ -1,9 +1,9 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /stopz, /metrics and /crl/. */
+#include "node/frontend/http/endpoints.h"
 #include "node/config/config.h"
 #include "node/env/cores/host_shared.h"
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include "node/frontend/http/auth.h"
-#include "node/frontend/http/endpoints.h"
 #include "node/frontend/http/registry/confluent.h"
 #include "node/monitor/host_health.h"
 #include "node/monitor/metrics/scrape.h"

@@ -1,7 +1,7 @@
 /* Handles ApiVersions, which lists the supported APIs, their version ranges, and Kafka's features. */
+#include "node/frontend/kafka/connection/kafka_connection.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/kafka_connection.h"
-#include "node/frontend/kafka/release.h"
+#include "node/frontend/kafka/metadata/release.h"
 #include "node/service/metadata_view.h"
 
 #include <ctype.h>

@@ -1,5 +1,5 @@
 #include "node/frontend/common/frontend.h"
-#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/frontend/kafka/connection/kafka_frontend.h"
 
 extern const struct protocol kafka_listening;
 

@@ -1,6 +1,13 @@
 /* The table of Kafka handlers, and the decoding of requests. */
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/metadata_wait.h"
+#include "node/frontend/kafka/access/handlers.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/data/handlers.h"
+#include "node/frontend/kafka/groups/handlers.h"
+#include "node/frontend/kafka/metadata/handlers.h"
+#include "node/frontend/kafka/metadata/metadata_wait.h"
+#include "node/frontend/kafka/share/handlers.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 

@@ -1,6 +1,6 @@
 /* Creates and frees the shared state of the Kafka frontend, and registers its metrics. */
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/frontend/kafka/protocol.h"
 #include "node/frontend/kafka/share/share_call.h"
 #include "proto/kafka/apis.h"
 #include "proto/util/memory.h"
@@ -53,6 +53,7 @@ static void remove_metrics(struct kafka_frontend_metrics *m)
 void *kafka_frontend_start(struct server *s)
 {
     struct kafka_frontend *k = memory_zalloc(sizeof(*k));
+    k->dispatch = kafka_dispatch;
     bytes_init(&k->scratch);
     unacked_pool_init(&k->unacked);
     k->fetch_sessions = (struct fetch_sessions){.env = s->env,

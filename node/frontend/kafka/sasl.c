@@ -4,6 +4,7 @@
  * connection calls them bare tokens. Such an exchange cannot report an error, so the client only sees the
  * connection close. */
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/protocol.h"
 
 enum { LENGTH_SIZE = 4 };
 

@@ -3,7 +3,7 @@
 #include "node/api/conversion.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
-#include "node/frontend/common/json_count.h"
+#include "node/frontend/common/api/json_count.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/util/units.h"
 #include <stdio.h>

@@ -1,5 +1,5 @@
 #include "node/frontend/common/frontend.h"
-#include "node/frontend/native/native_frontend.h"
+#include "node/frontend/native/connection/native_frontend.h"
 
 extern const struct protocol native_listening;
 

@@ -1,5 +1,8 @@
 /* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/admin/handlers.h"
+#include "node/frontend/native/queues/receivers.h"
+#include "node/frontend/native/queues/senders.h"
 #include "node/session/login/pending_rights.h"
 #include "proto/error.h"
 #include "proto/schema/client_queues.pb-c.h"

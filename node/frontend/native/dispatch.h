@@ -3,7 +3,7 @@
 #ifndef FRONTEND_NATIVE_DISPATCH_H
 #define FRONTEND_NATIVE_DISPATCH_H
 
-#include "node/frontend/native/request.h"
+#include "node/frontend/native/connection/request.h"
 
 /* Creates a request from the frame and calls its handler. Takes ownership of the frame's payload. */
 void dispatch_frame(struct native_connection *c, struct frame *frame);
@@ -28,15 +28,9 @@ void native_unsubscribe(struct request *r, const ProtobufCMessage *message);
 void native_init_producer(struct request *r, const ProtobufCMessage *message);
 void native_commit_offsets(struct request *r, const ProtobufCMessage *message);
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
-void native_cluster_status(struct request *r, const ProtobufCMessage *message);
-void native_recover(struct request *r, const ProtobufCMessage *message);
-void native_node_control(struct request *r, const ProtobufCMessage *message);
 void native_join_group(struct request *r, const ProtobufCMessage *message);
 void native_group_heartbeat(struct request *r, const ProtobufCMessage *message);
 void native_leave_group(struct request *r, const ProtobufCMessage *message);
-void native_queue_send(struct request *r, const ProtobufCMessage *message);
-void native_queue_receive(struct request *r, const ProtobufCMessage *message);
-void native_queue_settle(struct request *r, const ProtobufCMessage *message);
 void native_transaction_init(struct request *r, const ProtobufCMessage *message);
 void native_transaction_end(struct request *r, const ProtobufCMessage *message);
 

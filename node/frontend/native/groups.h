@@ -2,7 +2,7 @@
 #ifndef FRONTEND_NATIVE_GROUPS_H
 #define FRONTEND_NATIVE_GROUPS_H
 
-#include "node/frontend/native/request.h"
+#include "node/frontend/native/connection/request.h"
 #include "node/service/groups/committed.h"
 
 /* Allocates the request's state: a service request of `size` bytes whose first member is a struct group_req.

@@ -1,6 +1,6 @@
 /* Creates and frees the shared state of the native frontend, and registers its metrics. */
-#include "node/frontend/native/native_frontend.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/protocol.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

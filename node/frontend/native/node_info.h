@@ -2,7 +2,7 @@
 #ifndef FRONTEND_NATIVE_NODE_INFO_H
 #define FRONTEND_NATIVE_NODE_INFO_H
 
-#include "node/frontend/native/request.h"
+#include "node/frontend/native/connection/request.h"
 #include "node/service/metadata_view.h"
 
 /* Both arrays are in the request's arena, in node id order. */

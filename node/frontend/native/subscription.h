@@ -7,7 +7,7 @@
 #ifndef FRONTEND_NATIVE_SUBSCRIPTION_H
 #define FRONTEND_NATIVE_SUBSCRIPTION_H
 
-#include "node/frontend/native/native_connection.h"
+#include "node/frontend/native/connection/native_connection.h"
 
 enum {
     PUSH_MAX_BYTES = 1024 * 1024,

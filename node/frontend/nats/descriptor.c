@@ -1,5 +1,5 @@
 #include "node/frontend/common/server.h"
-#include "node/frontend/nats/jetstream/republish.h"
+#include "node/frontend/nats/jetstream/streams/republish.h"
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/frontend/nats/subjects/subjects.h"
 

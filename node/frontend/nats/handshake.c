@@ -1,7 +1,7 @@
 /* CONNECT: the client's options and its login. Clients stop reconnecting after an authorization error, so
  * only wrong credentials may cause one. */
 #include "node/frontend/common/admission.h"
-#include "node/frontend/common/json_count.h"
+#include "node/frontend/common/api/json_count.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

@@ -8,8 +8,8 @@
 #ifndef FRONTEND_NATS_NATS_CONNECTION_H
 #define FRONTEND_NATS_NATS_CONNECTION_H
 
-#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
+#include "node/frontend/nats/jetstream/streams/captures.h"
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/service/discovery/discovery.h"
 

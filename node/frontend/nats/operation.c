@@ -1,5 +1,6 @@
 /* Frames, parses and encodes the operations of the NATS client protocol. */
 #include "node/frontend/nats/operation.h"
+#include "proto/util/decimal.h"
 #include <stdbool.h>
 #include <string.h>
 
@@ -172,18 +173,6 @@ static char *put_argument(char *at, const char *text)
     return stpcpy(at, text);
 }
 
-char *nats_put_number(char *at, char separator, uint64_t number)
-{
-    char *end = at + 2;
-    for (uint64_t power = 1; power <= number / 10; power *= 10)
-        end++;
-    for (char *digit = end - 1; digit > at; digit--, number /= 10)
-        *digit = (char)('0' + number % 10);
-    *at = separator;
-    *end = '\0';
-    return end;
-}
-
 size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_DELIVERY_LINE_MAX_BYTES])
 {
     char *at = stpcpy(line, delivery->headers_size > 0 ? "HMSG" : "MSG");
@@ -192,7 +181,7 @@ size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_D
     if (delivery->reply != NULL)
         at = put_argument(at, delivery->reply);
     if (delivery->headers_size > 0)
-        at = nats_put_number(at, ' ', delivery->headers_size);
-    at = nats_put_number(at, ' ', delivery->payload_size);
+        at = decimal_put(at, ' ', delivery->headers_size);
+    at = decimal_put(at, ' ', delivery->payload_size);
     return (size_t)(stpcpy(at, "\r\n") - line);
 }

@@ -46,9 +46,6 @@ struct nats_delivery {
     const char *reply; /* May be NULL. */
     size_t headers_size, payload_size;
 };
-/* Writes the separator, up to 20 decimal digits and a zero byte, and returns the address of that byte.
- * snprintf would cost more than the rest of a delivery. */
-char *nats_put_number(char *at, char separator, uint64_t number);
 /* Writes the control line of MSG, or of HMSG if there are headers, and returns its size. */
 size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_DELIVERY_LINE_MAX_BYTES]);
 

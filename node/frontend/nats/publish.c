@@ -1,4 +1,6 @@
 /* PUB and HPUB. The protocol has no flow control, so the node slows a publisher down by not reading. */
+#include "node/frontend/nats/jetstream/streams/publish.h"
+#include "node/frontend/nats/jetstream/requests/request.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

@@ -102,11 +102,6 @@ static int find_topic(const struct pulsar_call *call, const struct topic_meta **
                               call->topic.name, strlen(call->topic.name), topic);
 }
 
-uint64_t pulsar_ledger(const struct topic_meta *topic)
-{
-    return PULSAR_LEDGER_BASE + PULSAR_TOPIC_LEDGERS * topic->partitions[0].raft_group_id;
-}
-
 /* ---- the last step ---- */
 
 static void send_partitions(const struct pulsar_call *call, const struct topic_meta *topic)

@@ -3,8 +3,8 @@
 #ifndef FRONTEND_PULSAR_CALL_H
 #define FRONTEND_PULSAR_CALL_H
 
-#include "node/frontend/pulsar/message.h"
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
+#include "node/frontend/pulsar/format/message.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/registry.h"
 

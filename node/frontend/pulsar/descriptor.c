@@ -1,5 +1,5 @@
 #include "node/frontend/common/frontend.h"
-#include "node/frontend/pulsar/pulsar_frontend.h"
+#include "node/frontend/pulsar/connection/pulsar_frontend.h"
 
 extern const struct protocol pulsar_listening;
 

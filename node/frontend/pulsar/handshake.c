@@ -1,7 +1,7 @@
 /* CONNECT, the login and its renewal. Clients give up after AUTHENTICATION, so only wrong credentials may
  * cause it. */
+#include "node/frontend/pulsar/handshake.h"
 #include "node/frontend/common/admission.h"
-#include "node/frontend/pulsar/pulsar_connection.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -136,10 +136,4 @@ void pulsar_renew_login(struct pulsar_connection *c, const Pulsar__Auth *respons
     /* Without a renewal, the session ends when it expires. */
     if (response->credentials != NULL)
         log_in(c, response->credentials->method, response->credentials->data);
-}
-
-bool pulsar_is_go_client(const struct pulsar_connection *c)
-{
-    const char *client = c->base.session.client_id;
-    return strstr(client, "Pulsar-Go") != NULL || strstr(client, "Pulsar Go") != NULL;
 }

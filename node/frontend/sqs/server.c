@@ -2,11 +2,11 @@
 #include "node/frontend/sqs/server.h"
 #include "node/env/limit_usage.h"
 #include "node/env/work/costly_job.h"
+#include "node/frontend/sqs/call/errors.h"
+#include "node/frontend/sqs/call/input.h"
+#include "node/frontend/sqs/call/names.h"
 #include "node/frontend/sqs/connections.h"
-#include "node/frontend/sqs/errors.h"
-#include "node/frontend/sqs/input.h"
-#include "node/frontend/sqs/names.h"
-#include "node/frontend/sqs/query/codec.h"
+#include "node/frontend/sqs/query.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/frontend/sqs/web_pages.h"
 #include "node/service/name_gate.h"
@@ -141,7 +141,7 @@ static void on_written(struct costly_job *work)
         http_resume(r->response);
 }
 
-void sqs_respond(struct sqs_call *call, json_t *output)
+static void respond(struct sqs_call *call, json_t *output)
 {
     struct sqs_request *r = container_of(call, struct sqs_request, call);
     call->cancel = NULL;
@@ -155,12 +155,12 @@ void sqs_respond(struct sqs_call *call, json_t *output)
     run_conversion(r, bytes, write_output, on_written);
 }
 
-void sqs_fail(struct sqs_call *call, const struct sqs_error *error)
+static void fail(struct sqs_call *call, const struct sqs_error *error)
 {
     struct sqs_request *r = container_of(call, struct sqs_request, call);
     r->error.type = error->type;
-    sqs_respond(call, r->is_query ? sqs_error_describe_query(call->service, error, r->response)
-                                  : sqs_error_describe(error, r->response));
+    respond(call, r->is_query ? sqs_error_describe_query(call->service, error, r->response)
+                              : sqs_error_describe(&sqs_service, error, r->response));
 }
 
 static void fail_with_status(struct sqs_request *r, int status, const char *message)
@@ -469,8 +469,11 @@ static void request_start(struct sqs_server *server, const struct http_request *
     static const struct login_callbacks callbacks = {on_login_step, on_login_ended};
     const char *target = http_header(request, "X-Amz-Target");
     struct sqs_request *r = memory_zalloc(sizeof(*r));
-    r->call = (struct sqs_call){
-        .session = &r->session, .request = request, .service = sqs_signature_service(request)};
+    r->call = (struct sqs_call){.session = &r->session,
+                                .request = request,
+                                .service = sqs_signature_service(request),
+                                .respond = respond,
+                                .fail = fail};
     r->server = server;
     r->is_query = target == NULL;
     r->skips_login = r->is_query && is_public_link(request);
@@ -558,7 +561,7 @@ static void reject_unavailable(bool is_query, struct http_response *response)
     const struct sqs_error error = {"ServiceUnavailable", "The node is starting or stopping."};
     http_add_header(response, "Connection", "close"); /* A load balancer can then choose another node. */
     json_t *body = is_query ? sqs_error_describe_query(&sqs_service, &error, response)
-                            : sqs_error_describe(&error, response);
+                            : sqs_error_describe(&sqs_service, &error, response);
     if (is_query)
         query_encode_error(&sqs_service, body, "", &response->body);
     else

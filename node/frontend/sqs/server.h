@@ -1,6 +1,6 @@
 /* The frontend for Amazon SQS, in its JSON and query protocols (docs/reference/sqs.md).
  *
- *   request --> headers --> login --> input.c or query/ --> queue and right --> action --> JSON or XML
+ *   request --> headers --> login --> JSON or query.h --> queue and right --> action --> JSON or XML
  *
  * It is a handler for common/http/http.h and uses no sockets itself. All functions run on the event loop. */
 #ifndef FRONTEND_SQS_SERVER_H

@@ -3,7 +3,7 @@
 #define FRONTEND_SQS_SIGNATURE_H
 
 #include "node/frontend/common/http/http.h"
-#include "node/frontend/sqs/service.h"
+#include "node/frontend/sqs/services.h"
 #include "node/security/sigv4.h"
 
 /* Returns the service that the unverified signature of a request in the query protocol names, or else SQS. */

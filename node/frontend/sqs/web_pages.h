@@ -4,7 +4,7 @@
 
 #include "node/config/config.h"
 #include "node/frontend/common/http/http.h"
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 
 /* Returns false, with the error, if a web page could have sent the request. */
 bool sqs_exclude_web_pages(const struct http_request *request, const struct node_config *config,

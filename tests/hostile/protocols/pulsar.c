@@ -1,6 +1,6 @@
 /* The attacks over Pulsar. Commands are filled in from their descriptors, so a new one needs no row. */
-#include "node/frontend/pulsar/message.h"
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
+#include "node/frontend/pulsar/format/message.h"
 #include "proto/codec.h"
 #include "tests/hostile/script.h"
 #include "tests/unit/support/protocols/pulsar_client.h"

@@ -1,6 +1,7 @@
 /* Attacks every action of SQS in JSON, and of SNS in the query protocol, with the shapes of arguments.h. */
 #include "node/frontend/sqs/server.h"
-#include "node/frontend/sqs/service.h"
+#include "node/frontend/sqs/services.h"
+#include "node/frontend/sqs/sns/sns.h"
 #include "tests/hostile/arguments.h"
 #include "tests/hostile/http_port.h"
 #include "tests/unit/support/protocols/sqs_client.h"

@@ -2,7 +2,7 @@
  * nats.py does: it acknowledges nothing until its pull has ended. It also reads the stream with an ordered
  * push consumer, whose subscription it interrupts. */
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/fields.h"
+#include "node/frontend/nats/jetstream/requests/fields.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/clients.h"
 #include "tests/sim/protocols/nats_connection.h"

@@ -3,7 +3,7 @@
 #define SIM_PROTOCOLS_PULSAR_WIRE_H
 
 #include "node/base/assert.h"
-#include "node/frontend/pulsar/ids.h"
+#include "node/frontend/pulsar/format/ids.h"
 #include "proto/arena.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"

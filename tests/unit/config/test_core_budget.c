@@ -2,7 +2,7 @@
 #include "node/app/frontends.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/core_budget.h"
-#include "node/frontend/common/file_budget.h"
+#include "node/frontend/common/ports/file_budget.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "tests/unit/support/local_nodes.h"

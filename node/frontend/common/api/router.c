@@ -1,8 +1,8 @@
 /* Matches paths, and parses parameters and bodies; see router.h. */
 #include "node/frontend/common/api/router.h"
 #include "node/api/operations.h"
+#include "node/frontend/common/api/json_count.h"
 #include "node/frontend/common/http/trace_context.h"
-#include "node/frontend/common/json_count.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "node/base/assert.h"
 #include "node/env/activity.h"
 #include "node/frontend/common/http/server.h"
-#include "node/frontend/common/listener_metric.h"
+#include "node/frontend/common/ports/listener_metric.h"
 #include "node/session/session.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

@@ -6,7 +6,7 @@
 #include "node/base/log_limit.h"
 #include "node/frontend/common/http/http.h"
 #include "node/frontend/common/http/https.h"
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include <microhttpd.h>
 #include <pthread.h>
 

@@ -1,6 +1,6 @@
 /* Handles DescribeAcls, CreateAcls and DeleteAcls. The enums of `struct acl` have Kafka's values. */
+#include "node/frontend/kafka/access/handlers.h"
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/service/access/access_admin.h"
 #include <stdlib.h>
 

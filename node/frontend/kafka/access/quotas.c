@@ -1,6 +1,6 @@
 /* Handles DescribeClientQuotas and AlterClientQuotas (KIP-546) for the byte rates of users and client ids. */
+#include "node/frontend/kafka/access/handlers.h"
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/service/access/access_admin.h"
 
 enum { PART_USER, PART_CLIENT_ID, PARTS };

@@ -1,7 +1,7 @@
 /* Handles DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554). */
+#include "node/frontend/kafka/access/handlers.h"
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/duplicate_names.h"
+#include "node/frontend/kafka/metadata/duplicate_names.h"
 #include "node/service/access/access_admin.h"
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Validates the items of an administrative request and runs them with limited concurrency. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/duplicate_names.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/metadata/duplicate_names.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #ifndef FRONTEND_KAFKA_ADMIN_ADMIN_CALL_H
 #define FRONTEND_KAFKA_ADMIN_ADMIN_CALL_H
 
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
 #include "node/service/admin/admin.h"
 
 struct admin_call;

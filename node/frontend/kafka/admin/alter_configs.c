@@ -2,7 +2,7 @@
  * IncrementalAlterConfigs, which changes only the listed ones. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 #include "node/service/groups/share_settings.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Handles CreatePartitions, which adds partitions to existing topics. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 #include <inttypes.h>
 #include <stdio.h>
 

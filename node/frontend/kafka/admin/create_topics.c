@@ -2,8 +2,8 @@
  * The response is delayed until the partitions have leaders. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 

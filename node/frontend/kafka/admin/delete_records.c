@@ -1,6 +1,6 @@
 /* Handles DeleteRecords, which advances the log start offset of partitions that this node leads. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 
 /* Returns one array per topic, in the order of the request. */
 static struct record_deletion **deletions_of(const struct admin_call *call)

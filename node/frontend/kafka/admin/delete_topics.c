@@ -1,7 +1,7 @@
 /* Handles DeleteTopics, which identifies topics by name or, since version 6, by id. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 
 enum { FIRST_WITH_IDS = 6 };

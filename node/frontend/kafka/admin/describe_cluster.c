@@ -1,7 +1,7 @@
 /* Handles DescribeCluster, which lists the nodes and identifies the controller. */
-#include "node/frontend/kafka/cluster_view.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/cluster_view.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 
 enum { ENDPOINT_BROKERS = 1, ENDPOINT_CONTROLLERS = 2 };
 

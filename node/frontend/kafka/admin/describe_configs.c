@@ -1,8 +1,8 @@
 /* Handles DescribeConfigs, which returns the settings of topics, groups and this node, and the defaults. */
 #include "node/frontend/kafka/admin/config_view.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
-#include "node/frontend/kafka/release.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
+#include "node/frontend/kafka/metadata/release.h"
 #include "node/service/admin/move_rate_view.h"
 #include "node/service/groups/share_settings.h"
 #include "proto/error.h"

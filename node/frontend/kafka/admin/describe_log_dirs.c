@@ -1,6 +1,6 @@
 /* Handles DescribeLogDirs, which reports the disk usage of this node's replicas. */
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Handles DescribeQuorum, which shows the replicas of the metadata log as the controller sees them. The entry
  * with Raft index N has the offset N - 1, so a last index is also an end offset. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 #include "proto/error.h"
 #include "proto/schema/balance_peer.pb-c.h"
 

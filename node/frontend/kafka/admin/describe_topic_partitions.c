@@ -1,8 +1,8 @@
 /* Handles DescribeTopicPartitions. It lists topics in name order with a limited number of partitions per
  * response, and returns a cursor for the next page. */
-#include "node/frontend/kafka/cluster_view.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/cluster_view.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Handles ElectLeaders; see service/admin/election.h. */
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "node/service/admin/election.h"
 #include "proto/error.h"
 #include <string.h>

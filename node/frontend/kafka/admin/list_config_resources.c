@@ -1,6 +1,6 @@
 /* Handles ListConfigResources, which lists the topics, the brokers, and the groups that have a setting. */
 #include "node/frontend/kafka/admin/config_view.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 #include "node/service/groups/share_settings.h"
 #include <inttypes.h>
 #include <stdio.h>

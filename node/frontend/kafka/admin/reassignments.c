@@ -1,8 +1,8 @@
 /* Handles AlterPartitionReassignments, which starts and cancels moves, and ListPartitionReassignments. The
  * list has every move of a topic that clients can see, including those that the cluster started by itself. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/admin/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Handles UnregisterBroker, which removes a dead node. */
 #include "node/frontend/kafka/admin/admin_call.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/admin/handlers.h"
 #include "proto/error.h"
 
 static int16_t error_of(int status)

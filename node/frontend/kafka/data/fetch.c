@@ -2,9 +2,9 @@
  * response is reduced at the end. `replica_id` is ignored: replicas do not use this API, so every sender is a
  * consumer. */
 #include "node/service/data/fetch.h"
+#include "node/frontend/kafka/data/handlers.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Finds the leaders to report in Produce and Fetch responses (KIP-951). */
 #include "node/frontend/kafka/data/leader_hints.h"
-#include "node/frontend/kafka/cluster_view.h"
+#include "node/frontend/kafka/metadata/cluster_view.h"
 
 void leader_hints_init(struct leader_hints *h, struct request *r)
 {

@@ -4,8 +4,8 @@
 #ifndef FRONTEND_KAFKA_DATA_LEADER_HINTS_H
 #define FRONTEND_KAFKA_DATA_LEADER_HINTS_H
 
-#include "node/frontend/kafka/kafka_request.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "node/service/partition_call.h"
 
 struct leader_hints {

@@ -1,7 +1,7 @@
 /* Handles ListOffsets. The start and end offsets of all partitions are requested concurrently, but only a
  * limited number of searches by timestamp run at a time. */
+#include "node/frontend/kafka/data/handlers.h"
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/fetch_origins.h"
 #include "node/service/data/positions.h"
 #include "proto/error.h"

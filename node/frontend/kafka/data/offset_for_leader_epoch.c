@@ -1,7 +1,7 @@
 /* Handles OffsetForLeaderEpoch. The partitions are searched one after the other, because one read can take
  * more memory than the entire response. */
+#include "node/frontend/kafka/data/handlers.h"
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/positions.h"
 
 struct kafka_epochs {

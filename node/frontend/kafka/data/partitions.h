@@ -2,7 +2,7 @@
 #ifndef FRONTEND_KAFKA_DATA_PARTITIONS_H
 #define FRONTEND_KAFKA_DATA_PARTITIONS_H
 
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
 #include "node/service/data/positions.h"
 #include "node/service/partition_call.h"
 

@@ -3,10 +3,10 @@
  *
  * Large batches remain slices of the request's frame. The response is sent when all calls have completed, or
  * when the client's timeout has passed. Calls that are in flight at the timeout outlive the request. */
+#include "node/service/data/produce.h"
+#include "node/frontend/kafka/data/handlers.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
-#include "node/service/data/produce.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,7 +1,7 @@
 /* Handles ConsumerGroupDescribe (KIP-848), which describes native groups, and ShareGroupDescribe (KIP-932),
  * whose response has a subset of the same fields. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "node/service/groups/polling_members.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

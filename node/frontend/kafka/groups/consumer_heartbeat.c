@@ -1,9 +1,9 @@
 /* Handles ConsumerGroupHeartbeat (KIP-848), with which a consumer joins a native group, receives its
  * assignments, reports its partitions and leaves, and ShareGroupHeartbeat (KIP-932), which has a subset of
  * its fields. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/connection/kafka_connection.h"
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/kafka_connection.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "node/service/groups/polling_members.h"
 #include "node/service/groups/share_groups.h"
 #include "proto/error.h"

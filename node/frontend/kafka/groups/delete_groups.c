@@ -1,7 +1,7 @@
 /* Handles DeleteGroups. */
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/duplicate_names.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
+#include "node/frontend/kafka/metadata/duplicate_names.h"
 #include "proto/util/memory.h"
 
 enum { GROUPS_MAX = 10000 };

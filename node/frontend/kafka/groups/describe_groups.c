@@ -1,6 +1,6 @@
 /* Handles DescribeGroups. Native groups are presented as classic ones. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"

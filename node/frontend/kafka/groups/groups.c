@@ -1,6 +1,6 @@
 /* Error translation, call tracking and encoding helpers for Kafka's consumer group requests. */
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
 #include <string.h>

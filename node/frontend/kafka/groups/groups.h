@@ -2,7 +2,7 @@
 #ifndef FRONTEND_KAFKA_GROUPS_GROUPS_H
 #define FRONTEND_KAFKA_GROUPS_GROUPS_H
 
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
 #include "node/service/groups/inspect.h"
 
 /* Translates the status of a call about a group into a Kafka error code. */

@@ -1,8 +1,8 @@
 /* Handles Heartbeat. FindCoordinator returns a leader as soon as it is elected, shortly before it is ready.
  * librdkafka does not retry a rejected heartbeat before its next interval, and gives up its membership after
  * a few rejections. The service layer therefore waits for the coordinator to become ready. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "proto/util/memory.h"
 
 struct heartbeat_call {

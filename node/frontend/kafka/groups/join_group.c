@@ -1,6 +1,6 @@
 /* Handles JoinGroup. The request waits at the coordinator until the group has its next generation. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "proto/util/memory.h"
 #include <string.h>
 

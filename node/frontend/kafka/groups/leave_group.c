@@ -1,6 +1,6 @@
 /* Handles LeaveGroup, which removes one member or, since version 3, several. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "proto/util/memory.h"
 
 enum { OLDEST_WITH_MEMBERS = 3 };

@@ -1,7 +1,7 @@
 /* Handles ListGroups. It returns only the groups that this node coordinates, because clients query every
  * node. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include <string.h>
 #include <strings.h>
 

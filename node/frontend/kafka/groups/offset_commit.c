@@ -1,9 +1,9 @@
 /* Handles OffsetCommit and TxnOffsetCommit. The valid offsets are written as one batch to the coordinator's
  * log, and each invalid one gets its own error. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "node/frontend/kafka/groups/offset_results.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>

@@ -1,9 +1,9 @@
 /* Handles OffsetDelete, which deletes committed offsets of topics that no member of the group subscribes to
  * (KIP-496). */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "node/frontend/kafka/groups/offset_results.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/util/memory.h"
 #include <string.h>
 

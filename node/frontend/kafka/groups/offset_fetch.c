@@ -1,7 +1,7 @@
 /* Handles OffsetFetch, which returns the committed offsets of one group or, since version 8, of several. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/groups/handlers.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "node/monitor/consumer_lag.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"

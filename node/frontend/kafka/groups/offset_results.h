@@ -2,7 +2,7 @@
 #ifndef FRONTEND_KAFKA_GROUPS_OFFSET_RESULTS_H
 #define FRONTEND_KAFKA_GROUPS_OFFSET_RESULTS_H
 
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
 #include "proto/kafka/messages.h"
 
 struct offset_results {

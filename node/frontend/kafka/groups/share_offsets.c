@@ -1,8 +1,8 @@
 /* Handles DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). If the
  * arena runs out, the lists remain incomplete and the request is rejected. */
-#include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/groups/groups.h"
 #include "node/service/groups/share_offsets.h"
+#include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Handles SyncGroup. The group leader submits the assignment, and the other members wait for it. */
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "node/frontend/kafka/groups/handlers.h"
 #include "proto/util/memory.h"
 
 static void respond(struct request *r, const struct classic_synced *result)

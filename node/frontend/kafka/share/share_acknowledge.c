@@ -1,5 +1,5 @@
 /* Handles ShareAcknowledge. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/share/handlers.h"
 #include "node/frontend/kafka/share/share_request.h"
 
 /* Returns false if the arena is full. */

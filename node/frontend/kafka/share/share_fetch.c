@@ -1,6 +1,6 @@
 /* Handles ShareFetch. A response contains exactly the acquired records, so it satisfies both acquire modes.
  */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/share/handlers.h"
 #include "node/frontend/kafka/share/share_request.h"
 
 enum { WAIT_MAX_MS = 10 * 60 * 1000 };

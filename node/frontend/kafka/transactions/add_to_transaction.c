@@ -1,7 +1,7 @@
 /* Handles AddPartitionsToTxn and AddOffsetsToTxn. With version 1 of the transaction protocol, a producer
  * sends them before it first writes to a partition or commits a group's offsets. */
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Handles DescribeProducers, which lists the producers of partitions and their open transactions. */
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 
 static void count_producer(void *data, const struct producer_view *producer)

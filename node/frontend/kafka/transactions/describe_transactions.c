@@ -1,5 +1,5 @@
 /* Handles DescribeTransactions. The transactional ids are described one after the other. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 #include "node/service/timestamps.h"
 #include "proto/util/memory.h"

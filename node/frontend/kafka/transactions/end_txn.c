@@ -1,5 +1,5 @@
 /* Handles EndTxn, which commits or aborts a transaction. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 
 enum { OLDEST_WITH_NEW_EPOCH = 5 }; /* KIP-890 */

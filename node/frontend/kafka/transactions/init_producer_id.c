@@ -1,5 +1,5 @@
 /* Handles InitProducerId for idempotent and transactional producers. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 #include "node/service/data/produce.h"
 

@@ -1,5 +1,5 @@
 /* Handles ListTransactions, which lists the transactional ids that this node coordinates. */
-#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Call tracking and error translation for Kafka's transaction requests. */
 #include "node/frontend/kafka/transactions/transactions.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 
 static void cancel_call(struct request *r)

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_KAFKA_TRANSACTIONS_TRANSACTIONS_H
 #define FRONTEND_KAFKA_TRANSACTIONS_TRANSACTIONS_H
 
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/connection/kafka_request.h"
 #include "node/service/transactions/transactions.h"
 
 /* Allocates the request's state: `size` bytes that begin with a struct transaction_req, whose `data` is the

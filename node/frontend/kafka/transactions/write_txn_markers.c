@@ -3,8 +3,8 @@
  *
  * The partitions are aborted one after the other. */
 #include "node/frontend/kafka/data/partitions.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/offset_results.h"
+#include "node/frontend/kafka/transactions/handlers.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

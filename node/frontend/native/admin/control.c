@@ -1,5 +1,5 @@
 /* Handles NODE_CONTROL. */
-#include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/admin/handlers.h"
 #include "node/service/admin/admin.h"
 
 static void on_controlled(struct admin_req *req, int status)

@@ -1,5 +1,5 @@
 /* Handles RECOVER. */
-#include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/admin/handlers.h"
 #include "node/service/admin/admin.h"
 #include "proto/schema/client_recovery.pb-c.h"
 #include "proto/util/memory.h"

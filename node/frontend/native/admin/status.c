@@ -1,5 +1,5 @@
 /* Handles CLUSTER_STATUS, which reports the state as this host knows it. */
-#include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/admin/handlers.h"
 #include "node/monitor/status_report.h"
 
 static void on_prepared(void *data, const struct host_health *health)

@@ -1,7 +1,6 @@
 /* Translates between the frames of receivers and the service's receivers; see receivers.h. */
 #include "node/frontend/native/queues/receivers.h"
 #include "node/env/limit_usage.h"
-#include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
 #include "node/service/queues/consume/receiver.h"
 #include "node/service/queues/definitions/definitions.h"

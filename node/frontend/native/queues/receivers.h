@@ -3,7 +3,11 @@
 #ifndef FRONTEND_NATIVE_QUEUES_RECEIVERS_H
 #define FRONTEND_NATIVE_QUEUES_RECEIVERS_H
 
-#include "node/frontend/native/native_connection.h"
+#include "node/frontend/native/connection/request.h"
+
+/* See ../dispatch.h for the contract of a handler. */
+void native_queue_receive(struct request *r, const ProtobufCMessage *message);
+void native_queue_settle(struct request *r, const ProtobufCMessage *message);
 
 /* Resumes the receivers that paused because of unsent output. */
 void receivers_resume(struct native_connection *c);

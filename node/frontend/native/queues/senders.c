@@ -2,7 +2,6 @@
 #include "node/frontend/native/queues/senders.h"
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
-#include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/message_list.h"
 #include "node/service/queue_router/reply.h"
 #include "node/service/queues/publish/publisher.h"

@@ -5,7 +5,10 @@
 #ifndef FRONTEND_NATIVE_QUEUES_SENDERS_H
 #define FRONTEND_NATIVE_QUEUES_SENDERS_H
 
-#include "node/frontend/native/native_connection.h"
+#include "node/frontend/native/connection/request.h"
+
+/* See ../dispatch.h for the contract of a handler. */
+void native_queue_send(struct request *r, const ProtobufCMessage *message);
 
 /* Ends the senders of a connection that closes, and their pending requests. */
 void senders_close_all(struct native_connection *c);

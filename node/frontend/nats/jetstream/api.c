@@ -1,7 +1,9 @@
 /* Dispatches the messages whose subjects begin with "$JS.". */
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/frontend/nats/jetstream/stream_api.h"
+#include "node/frontend/nats/jetstream/consumers/push.h"
+#include "node/frontend/nats/jetstream/jetstream.h"
+#include "node/frontend/nats/jetstream/streams/captures.h"
+#include "node/frontend/nats/jetstream/streams/handlers.h"
 
 static const struct js_field no_fields[] = {{0}};
 
@@ -57,11 +59,6 @@ static void dispatch_request(struct jetstream_client *client, const struct subje
     js_send_json(client->js->service, message->reply, js_error_to_json(&error));
 }
 
-bool jetstream_owns_subject(const char *subject)
-{
-    return strncmp(subject, "$JS.", strlen("$JS.")) == 0 && after_tokens(subject, "$JS.EVENT") == NULL;
-}
-
 #define PULL_PREFIX "$JS.API.CONSUMER.MSG.NEXT."
 
 static void start_pull(struct jetstream_client *client, const struct subject_message *message)
@@ -102,4 +99,12 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
     }
     dispatch_request(client, message);
     return true;
+}
+
+bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message)
+{
+    if (jetstream_owns_subject(message->subject))
+        return message->reply == NULL && strncmp(message->subject, JS_ACK_PREFIX, strlen(JS_ACK_PREFIX)) == 0;
+    const struct capture *stream = captures_find(client->js->captures, message->subject);
+    return stream != NULL && (message->reply == NULL || !stream->acknowledges);
 }

@@ -1,11 +1,11 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
 #include "node/env/limit_usage.h"
-#include "node/frontend/nats/jetstream/captures.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "node/frontend/nats/jetstream/consumers/push/push.h"
-#include "node/frontend/nats/jetstream/publish.h"
-#include "node/frontend/nats/jetstream/request.h"
+#include "node/frontend/nats/jetstream/consumers/push.h"
+#include "node/frontend/nats/jetstream/requests/request.h"
+#include "node/frontend/nats/jetstream/streams/captures.h"
+#include "node/frontend/nats/jetstream/streams/publish.h"
 #include "proto/util/memory.h"
 
 #define PUBLISHES "flotilla_jetstream_publishes_total", "Messages that streams have captured, by outcome."
@@ -63,11 +63,19 @@ void jetstream_destroy(struct jetstream *js)
     free(js);
 }
 
+static void on_wake(struct env_task *task)
+{
+    struct jetstream_client *client = container_of(task, struct jetstream_client, wake_task);
+    if (!jetstream_client_is_full(client))
+        client->writable(client->data);
+}
+
 struct jetstream_client *jetstream_client_create(struct jetstream *js, const struct session *session,
                                                  void (*writable)(void *data), void *data)
 {
     struct jetstream_client *client = memory_alloc(sizeof *client);
-    *client = (struct jetstream_client){.js = js, .session = session, .writable = writable, .data = data};
+    *client = (struct jetstream_client){
+        .js = js, .session = session, .writable = writable, .data = data, .on_wake = on_wake};
     list_init(&client->pulls);
     js_pushers_start(js->pushers);
     return client;
@@ -89,14 +97,15 @@ bool jetstream_client_is_full(const struct jetstream_client *client)
            js_publisher_is_full(client->publisher);
 }
 
-static void on_wake(struct env_task *task)
+void jetstream_client_pause(struct jetstream_client *client, bool paused)
 {
-    struct jetstream_client *client = container_of(task, struct jetstream_client, wake_task);
-    if (!jetstream_client_is_full(client))
-        client->writable(client->data);
+    bool resumes = client->is_paused && !paused;
+    client->is_paused = paused;
+    if (resumes)
+        js_pulls_wake(client);
 }
 
-void js_client_wake(struct jetstream_client *client)
+void jetstream_client_announce_stop(struct jetstream_client *client)
 {
-    env_defer(client->js->service->env, &client->wake_task, on_wake);
+    js_pulls_announce_stop(client);
 }

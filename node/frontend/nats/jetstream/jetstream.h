@@ -26,21 +26,6 @@ void jetstream_client_announce_stop(struct jetstream_client *client);
  * message needs the rights on its stream or consumer instead of its subject. The caller has authorized the
  * reply subject. */
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message);
-/* Returns true for the subjects that jetstream_execute handles. */
-bool jetstream_owns_subject(const char *subject);
-/* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true in that
- * case, so the caller must not report that there are no responders. `may_be_stale` is true if this node has
- * no routing lease. The message is then stored only once a lease has confirmed its stream. Unless `warning`
- * is NULL, it may be set to a static text for a publisher that gets no response. */
-bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
-                       bool may_be_stale, const char **warning);
-/* Passes a message that jetstream_execute is about to handle to the subscribers and the stream of its
- * subject. */
-void jetstream_show(struct jetstream_client *client, const struct subject_message *request,
-                    bool may_be_stale);
-/* Sends the node's own message, which has no reply subject, to the subscribers and the stream of its subject.
- * The stream misses it while too many are pending. */
-void jetstream_announce(struct jetstream *js, const struct subject_message *message);
 /* Returns true if the message is an acknowledgement or is for a stream, and no response can report a failure.
  */
 bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message);

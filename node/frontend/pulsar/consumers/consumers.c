@@ -3,7 +3,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/frontend/pulsar/consumers/consumer.h"
-#include "node/frontend/pulsar/message.h"
+#include "node/frontend/pulsar/format/message.h"
 #include "node/service/metadata_view.h"
 #include "node/session/pools.h"
 #include "proto/error.h"

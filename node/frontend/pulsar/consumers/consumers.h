@@ -3,7 +3,7 @@
 #ifndef FRONTEND_PULSAR_CONSUMERS_CONSUMERS_H
 #define FRONTEND_PULSAR_CONSUMERS_CONSUMERS_H
 
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
 
 /* Executes SUBSCRIBE. The partition is in this node's metadata, and the command's schema has been checked. */
 void pulsar_subscribe(struct pulsar_connection *c, const Pulsar__Subscribe *subscribe,

@@ -8,7 +8,7 @@
 #ifndef FRONTEND_PULSAR_CONSUMERS_GO_PROBE_H
 #define FRONTEND_PULSAR_CONSUMERS_GO_PROBE_H
 
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
 
 /* Returns true if the client has that bug. */
 bool go_probe_applies(const struct pulsar_connection *c);

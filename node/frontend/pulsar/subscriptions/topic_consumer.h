@@ -9,7 +9,7 @@
 #ifndef FRONTEND_PULSAR_SUBSCRIPTIONS_TOPIC_CONSUMER_H
 #define FRONTEND_PULSAR_SUBSCRIPTIONS_TOPIC_CONSUMER_H
 
-#include "node/frontend/pulsar/ids.h"
+#include "node/frontend/pulsar/format/ids.h"
 #include "node/service/queues/consume/stream_reader.h"
 
 struct topic_consumer;
@@ -44,10 +44,10 @@ struct topic_call {
     bool is_time;
 
     /* Results. */
-    int64_t offset;      /* No message below it is unacknowledged. */
-    int64_t last_offset; /* Of the last record that a consumer can get, or -1. */
+    int64_t offset;           /* No message below it is unacknowledged. */
+    int64_t last_offset;      /* Of the last record that a consumer can get, or -1. */
     struct pulsar_entry last; /* Of that record, or empty. */
-    uint64_t backlog;    /* The unacknowledged messages. For a reader, it is an upper limit. */
+    uint64_t backlog;         /* The unacknowledged messages. For a reader, it is an upper limit. */
 };
 
 struct topic_consumer_options {

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_SQS_MESSAGES_ACTIONS_H
 #define FRONTEND_SQS_MESSAGES_ACTIONS_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 
 extern const struct sqs_action sqs_send_message, sqs_send_message_batch;
 extern const struct sqs_action sqs_receive_message;

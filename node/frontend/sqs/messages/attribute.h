@@ -2,7 +2,7 @@
 #ifndef FRONTEND_SQS_MESSAGES_ATTRIBUTE_H
 #define FRONTEND_SQS_MESSAGES_ATTRIBUTE_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 #include "proto/batch.h"
 
 enum { SQS_ATTRIBUTES_MAX = 10, SQS_ATTRIBUTE_NAME_MAX = 256, SQS_DATA_TYPE_MAX = 256 };

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_SQS_MESSAGES_REQUEST_H
 #define FRONTEND_SQS_MESSAGES_REQUEST_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 
 enum {
     SQS_BATCH_MAX = 10,

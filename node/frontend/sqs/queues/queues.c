@@ -1,7 +1,7 @@
 /* The actions that create, read, change and delete one queue. */
-#include "node/frontend/sqs/permissions.h"
-#include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/queues.h"
+#include "node/frontend/sqs/call/permissions.h"
+#include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/translation.h"
 #include "node/service/queue_protection.h"
 #include "node/service/queues/inspect/inspect.h"

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_SQS_QUEUES_QUEUES_H
 #define FRONTEND_SQS_QUEUES_QUEUES_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 
 /* queues.c */
 extern const struct sqs_action sqs_create_queue, sqs_delete_queue, sqs_purge_queue, sqs_get_queue_url,

@@ -3,7 +3,7 @@
 #ifndef FRONTEND_SQS_QUEUES_TRANSLATION_H
 #define FRONTEND_SQS_QUEUES_TRANSLATION_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 #include "proto/queue/stats.h"
 
 /* The settings of a declaration or a change. It starts out zeroed, and owns its strings. */

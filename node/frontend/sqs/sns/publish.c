@@ -1,6 +1,6 @@
 /* Publish and PublishBatch. A message becomes the same record as one of SQS. The service filters and wraps
  * it. */
-#include "node/frontend/common/json_count.h"
+#include "node/frontend/common/api/json_count.h"
 #include "node/frontend/sqs/messages/message.h"
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"

@@ -1,10 +1,10 @@
 /* The tables of SNS, and the steps that its actions share; see sns.h. */
-#include "node/env/env.h"
-#include "node/frontend/sqs/messages/text.h"
-#include "node/frontend/sqs/names.h"
-#include "node/frontend/sqs/service.h"
-#include "node/frontend/sqs/sns/documents.h"
 #include "node/frontend/sqs/sns/sns.h"
+#include "node/env/env.h"
+#include "node/frontend/sqs/call/names.h"
+#include "node/frontend/sqs/call/service.h"
+#include "node/frontend/sqs/messages/text.h"
+#include "node/frontend/sqs/sns/documents.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include <stdarg.h>

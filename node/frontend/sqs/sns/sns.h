@@ -3,7 +3,7 @@
 #ifndef FRONTEND_SQS_SNS_SNS_H
 #define FRONTEND_SQS_SNS_SNS_H
 
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 #include "node/service/queues/definitions/notifications.h"
 
 #define SNS_MANAGER         "sns"
@@ -58,5 +58,7 @@ json_t *sns_topic_arn(const struct sqs_call *call, const char *topic);
 json_t *sns_describe_subscription(const struct sqs_call *call, const struct subscription *s);
 
 void sns_new_id(const struct sqs_call *call, char id[SUBSCRIPTION_ID_SIZE]);
+
+extern const struct sqs_service sns_service;
 
 #endif

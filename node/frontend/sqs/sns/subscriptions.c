@@ -3,7 +3,7 @@
  *   find the topic -> find the subscription -> prepare the queue -> bind or renew -> ask for the confirmation
  */
 #include "node/env/env.h"
-#include "node/frontend/sqs/names.h"
+#include "node/frontend/sqs/call/names.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/documents.h"
 #include "node/frontend/sqs/sns/sns.h"

@@ -1,7 +1,7 @@
 /* The actions on one topic. Its policies are settings of its exchange, and its other attributes and its tags
  * are attributes of that. */
-#include "node/frontend/sqs/names.h"
-#include "node/frontend/sqs/permissions.h"
+#include "node/frontend/sqs/call/names.h"
+#include "node/frontend/sqs/call/permissions.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/service/queues/definitions/delivery_policy.h"

@@ -1,5 +1,5 @@
 /* Tests the rights of every action of SQS; see support/permissions/rights.h. */
-#include "node/frontend/sqs/service.h"
+#include "node/frontend/sqs/services.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>

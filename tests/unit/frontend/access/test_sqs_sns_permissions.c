@@ -1,5 +1,5 @@
 /* Tests the rights of every action of SNS; see support/permissions/rights.h. */
-#include "node/frontend/sqs/service.h"
+#include "node/frontend/sqs/services.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/sqs_client.h"
@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/frontend/sqs/sns/sns.h"
 #include <cmocka.h>
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */

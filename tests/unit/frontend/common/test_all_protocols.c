@@ -2,10 +2,10 @@
 #include "node/api/problem.h"
 #include "node/frontend/amqp/call.h"
 #include "node/frontend/amqp1/connection.h"
-#include "node/frontend/kafka/lookup.h"
-#include "node/frontend/nats/jetstream/errors.h"
-#include "node/frontend/pulsar/pulsar_connection.h"
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/kafka/metadata/lookup.h"
+#include "node/frontend/nats/jetstream/requests/errors.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
+#include "node/frontend/sqs/call/call.h"
 #include "proto/kafka/errors.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,7 +3,7 @@
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/frontend/native/native_connection.h"
+#include "node/frontend/native/connection/native_connection.h"
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"
 #include "tests/unit/monitoring_of.h"

@@ -1,5 +1,5 @@
 /* Tests how the connections of one port are spread over the simulated loops of a host. */
-#include "node/frontend/common/spread.h"
+#include "node/frontend/common/ports/spread.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"

@@ -1,7 +1,7 @@
 /* Tests that expensive requests from one Kafka client do not delay other clients. The clock is simulated. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/frontend/kafka/connection/kafka_frontend.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/kafka_node.h"

@@ -1,5 +1,5 @@
 /* Tests fetch sessions (KIP-227) on a simulated node that enforces access control. */
-#include "node/frontend/kafka/data/fetch_session.h"
+#include "node/frontend/kafka/connection/fetch_session.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/access_node.h"

@@ -1,6 +1,6 @@
 /* Tests idempotent producers over the Kafka protocol: pipelined batches behind a rejection, the first batch
  * of a producer, expiry, and the memory limit. Nodes run on simulated hosts. */
-#include "node/frontend/kafka/data/unacked.h"
+#include "node/frontend/kafka/connection/unacked.h"
 #include "node/partition/producers/producer_state.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"

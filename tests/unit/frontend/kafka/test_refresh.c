@@ -1,5 +1,6 @@
-/* Checks the rounds of node/frontend/kafka/refresh.h on simulated nodes. Every core of the working hosts has
- * a client that imitates librdkafka, and one that does not, while another host freezes or is cut off. */
+/* Checks the rounds of node/frontend/kafka/connection/refresh.h on simulated nodes. Every core of the working
+ * hosts has a client that imitates librdkafka, and one that does not, while another host freezes or is cut
+ * off. */
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "proto/util/units.h"

@@ -7,7 +7,7 @@
 
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/fields.h"
+#include "node/frontend/nats/jetstream/requests/fields.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
 #include <inttypes.h>

@@ -3,7 +3,7 @@
 
 #include "node/app/node_internal.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/fields.h"
+#include "node/frontend/nats/jetstream/requests/fields.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* Tests the conversions between NATS messages and records, and subject transforms. */
-#include "node/frontend/nats/jetstream/message.h"
-#include "node/frontend/nats/jetstream/transform.h"
+#include "node/frontend/nats/jetstream/streams/message.h"
+#include "node/frontend/nats/jetstream/streams/transform.h"
 #include "proto/queue/stream_record.h"
 #include "proto/reserved_headers.h"
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* Tests JetStream's streams on simulated nodes. JSON is written with single quotes. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/frontend/nats/jetstream/captures.h"
-#include "node/frontend/nats/jetstream/client.h"
+#include "node/frontend/nats/jetstream/requests/client.h"
+#include "node/frontend/nats/jetstream/streams/captures.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

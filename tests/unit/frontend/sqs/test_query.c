@@ -1,6 +1,6 @@
 /* Tests the codec of the query protocol, without a node. */
 #include "node/frontend/common/http/http.h"
-#include "node/frontend/sqs/query/codec.h"
+#include "node/frontend/sqs/query.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

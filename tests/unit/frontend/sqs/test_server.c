@@ -1,5 +1,5 @@
 /* Tests what all SQS actions share: the checks of a request, errors, names and limits. */
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/call/call.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include <setjmp.h>

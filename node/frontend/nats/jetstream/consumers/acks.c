@@ -3,6 +3,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/jetstream/streams/publish.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/queue/advisory.h"

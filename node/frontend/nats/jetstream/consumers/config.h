@@ -5,13 +5,9 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 
-#include "node/frontend/nats/jetstream/fields.h"
+#include "node/frontend/nats/jetstream/requests/fields.h"
+#include "node/frontend/nats/jetstream/streams/consumer_names.h"
 #include "node/service/queues/definitions/definitions.h"
-
-/* Returns false if the consumer's name is invalid, or the result would be too long. */
-bool js_consumer_queue_name(const char *stream, const char *consumer, char name[QUEUE_NAME_MAX + 1]);
-/* Returns a pointer into the queue's name, or NULL if the queue is not named like a consumer of its topic. */
-const char *js_consumer_name(const struct queue_meta *q);
 
 /* ---- from a request ---- */
 
@@ -48,8 +44,8 @@ void js_consumer_settings_close(struct js_consumer_settings *s);
 
 /* The position of a new consumer. */
 struct js_consumer_start {
-    int64_t offset;          /* -1 for the end of the stream. */
-    int64_t latest_before;   /* The queue setting, or 0. */
+    int64_t offset;        /* -1 for the end of the stream. */
+    int64_t latest_before; /* The queue setting, or 0. */
 };
 void js_consumer_settings_for_creation(struct js_consumer_settings *s, const json_t *config,
                                        const char *stream, struct js_consumer_start start);

@@ -3,7 +3,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 
-#include "node/frontend/nats/jetstream/request.h"
+#include "node/frontend/nats/jetstream/requests/request.h"
 #include "node/service/queues/consume/receiver.h"
 
 /* ---- the handlers of $JS.API.CONSUMER ---- */
@@ -25,6 +25,8 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
                    size_t size);
 void js_pulls_wake(struct jetstream_client *client);
 void js_pulls_end(struct jetstream_client *client);
+/* Ends the client's pulls with a status that reports the node's stop. */
+void js_pulls_announce_stop(struct jetstream_client *client);
 /* Ends the consumer's pulls whose inbox has no subscriber. */
 void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id);
 /* Returns the number of the consumer's pulls at this node. */

@@ -1,6 +1,6 @@
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
-#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/streams/message.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>
 

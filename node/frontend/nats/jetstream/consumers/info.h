@@ -2,7 +2,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_INFO_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_INFO_H
 
-#include "node/frontend/nats/jetstream/request.h"
+#include "node/frontend/nats/jetstream/requests/request.h"
 
 /* Replaces the request's state, and ends it with the description of this consumer. `is_new` is true if the
  * request has created it. */

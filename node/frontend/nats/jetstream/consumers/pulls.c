@@ -5,7 +5,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
-#include "node/frontend/nats/jetstream/consumers/push/push.h"
+#include "node/frontend/nats/jetstream/consumers/push.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -477,14 +477,6 @@ void js_pulls_wake(struct jetstream_client *client)
         wake(LIST_ITEM(node, struct pull, client_node));
 }
 
-void jetstream_client_pause(struct jetstream_client *client, bool paused)
-{
-    bool resumes = client->is_paused && !paused;
-    client->is_paused = paused;
-    if (resumes)
-        js_pulls_wake(client);
-}
-
 void js_pulls_end(struct jetstream_client *client)
 {
     while (!list_empty(&client->pulls)) {
@@ -498,7 +490,7 @@ void js_pulls_end(struct jetstream_client *client)
     }
 }
 
-void jetstream_client_announce_stop(struct jetstream_client *client)
+void js_pulls_announce_stop(struct jetstream_client *client)
 {
     LIST_FOR_EACH (node, &client->pulls) {
         const struct pull *p = LIST_ITEM(node, struct pull, client_node);

@@ -1,6 +1,6 @@
-#include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/operation.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "proto/util/decimal.h"
 #include "proto/util/units.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -61,7 +61,7 @@ void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK
     _Static_assert(sizeof JS_ACK_PREFIX + sizeof ack->target + 5 * 21 <= JS_ACK_SUBJECT_SIZE, "it must fit");
     char *at = stpcpy(stpcpy(subject, JS_ACK_PREFIX), ack->target);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
-        at = nats_put_number(at, '.', numbers[i]);
+        at = decimal_put(at, '.', numbers[i]);
 }
 
 /* Consumes a decimal number and the character `end`. */

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_WIRE_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_WIRE_H
 
-#include "node/frontend/nats/jetstream/errors.h"
+#include "node/frontend/nats/jetstream/requests/errors.h"
 #include "node/frontend/nats/subjects/subjects.h"
 #include "node/service/queues/consume/leases.h"
 

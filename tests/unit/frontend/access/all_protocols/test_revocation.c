@@ -11,7 +11,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/frontend/nats/operation.h"
-#include "node/frontend/sqs/service.h"
+#include "node/frontend/sqs/services.h"
 #include "node/frontend/stomp/stomp_frontend.h"
 #include "tests/unit/frontend/access/all_protocols/fixture.h"
 #include "tests/unit/frontend/access/all_protocols/passive_requests.h"

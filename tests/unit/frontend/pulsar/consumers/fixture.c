@@ -1,6 +1,6 @@
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 
-#include "node/frontend/pulsar/names.h"
+#include "node/frontend/pulsar/format/names.h"
 
 static struct local_nodes nodes;
 struct local_nodes *const cluster = &nodes;

@@ -1,5 +1,5 @@
 #include "tests/unit/frontend/pulsar/producers/fixture.h"
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
 #include "tests/unit/support/router_clients.h"
 #include <stdio.h>
 

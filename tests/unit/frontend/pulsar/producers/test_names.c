@@ -1,5 +1,5 @@
 /* Tests that only one Pulsar producer at a time has a name. */
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
 #include "tests/unit/frontend/pulsar/producers/fixture.h"
 
 static void expect_busy(struct pulsar_client *c, uint64_t epoch)

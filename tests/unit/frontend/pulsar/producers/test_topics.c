@@ -1,5 +1,5 @@
 /* Tests the names of Pulsar topics, and their creation on demand. */
-#include "node/frontend/pulsar/pulsar_connection.h"
+#include "node/frontend/pulsar/connection/pulsar_connection.h"
 #include "tests/unit/frontend/pulsar/producers/fixture.h"
 #include "tests/unit/support/router_clients.h"
 #include <stdio.h>
