@@ -5,6 +5,9 @@
  * (native/engine.h and classic/classic.h) with the node's clock, appends their records to the partition's
  * log, and delivers their responses.
  *
+ * The folders below it have no I/O: group/ has the types that all share, native/ and classic/ the state
+ * machines, and offsets/ the tables of offsets.
+ *
  * A coordinator exists for one leader term only. Everything that must outlive it is in the replicated state
  * (state.h). All functions run on the event loop thread. */
 #ifndef COORDINATOR_COORDINATOR_H
@@ -12,10 +15,10 @@
 
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
-#include "node/coordinator/classic/classic_coordinator.h"
+#include "node/coordinator/classic_coordinator.h"
+#include "node/coordinator/group/subscriptions.h"
 #include "node/coordinator/native/engine.h"
-#include "node/coordinator/offsets/offsets.h"
-#include "node/coordinator/subscriptions.h"
+#include "node/coordinator/offsets.h"
 
 struct groups;
 struct group_coordinator;

@@ -1,7 +1,7 @@
 /* Queries each partition once, however many groups own it; see missing_offsets.h. */
 #include "node/coordinator/missing_offsets.h"
 #include "node/coordinator/coordinator_internal.h"
-#include "node/coordinator/native/engine_internal.h"
+#include "node/coordinator/group/topics.h"
 #include "node/env/limit_usage.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"

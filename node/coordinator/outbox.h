@@ -6,7 +6,7 @@
 #ifndef COORDINATOR_OUTBOX_H
 #define COORDINATOR_OUTBOX_H
 
-#include "node/coordinator/records.h"
+#include "node/coordinator/group/records.h"
 #include "node/partition/partition.h"
 #include "node/partition/transactions/claim.h"
 

@@ -2,7 +2,7 @@
  *
  * Kafka compacts __consumer_offsets, so such a client finds the last commit of a group that has been idle for
  * days. Here the log is trimmed behind its snapshot. The repeated records change no state, so they need no
- * order with commits and deletions; offsets/kafka_format.c hides those that have been overtaken. */
+ * order with commits and deletions; kafka_format.c hides those that have been overtaken. */
 #include "node/coordinator/coordinator_internal.h"
 #include "node/partition/trim_delay.h"
 #include "proto/util/memory.h"

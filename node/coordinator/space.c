@@ -1,6 +1,5 @@
 /* Measures a coordinator's limited spaces; see space.h. */
 #include "node/coordinator/space.h"
-#include "node/coordinator/classic/classic_internal.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/env/limit_usage.h"
 #include "proto/util/minmax.h"
@@ -17,24 +16,37 @@ struct space_usage coordinator_space(const struct group_coordinator *c, enum gro
                                     min_u64(c->service->options.engine.table_bytes_max,
                                             limit_value(c->service->options.env, LIMIT_MEMBER_BYTES))};
     case SPACE_CLASSIC_MEMBERS:
-        return (struct space_usage){classic->table->bytes + classic->in_flight_bytes,
-                                    classic->settings.table_bytes_max};
+        return (struct space_usage){classic_table_bytes(classic),
+                                    c->service->options.classic.settings.table_bytes_max};
     default:
         return (struct space_usage){c->service->classic_bytes,
                                     limit_value(c->service->options.env, LIMIT_CLASSIC_MEMBER_BYTES)};
     }
 }
 
+struct largest {
+    const struct classic *classic;
+    enum limit_id id;
+    uint64_t size;
+};
+
+static void measure_classic(void *data, const struct classic_view *view)
+{
+    struct largest *l = data;
+    size_t size =
+        l->id == LIMIT_GROUP_MEMBERS ? view->member_count : classic_usage_of(l->classic, view->group).bytes;
+    l->size = max_u64(l->size, size);
+}
+
 static uint64_t largest_group(const struct group_coordinator *c, enum limit_id id)
 {
-    uint64_t most = 0;
-    for (const struct classic_group *g = classic_coordinator_groups(c->classic)->groups; g != NULL;
-         g = g->hh.next)
-        most = max_u64(most, id == LIMIT_GROUP_MEMBERS ? g->member_count : classic_group_size(g));
-    for (const struct consumer_group *g = c->state->groups.groups; id == LIMIT_GROUP_MEMBERS && g != NULL;
-         g = g->hh.next)
-        most = max_u64(most, HASH_COUNT(g->members));
-    return most;
+    struct largest l = {classic_coordinator_groups(c->classic), id, 0};
+    classic_each(l.classic, measure_classic, &l);
+
+    if (id == LIMIT_GROUP_MEMBERS)
+        for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next)
+            l.size = max_u64(l.size, HASH_COUNT(g->members));
+    return l.size;
 }
 
 static uint64_t usage_of(const struct group_coordinator *c, enum limit_id id)
@@ -76,24 +88,15 @@ void groups_watch_limits(struct groups *g)
         limit_watch(o->env, id, read_usage, g);
 }
 
-/* Returns what the members and the pending ids take of classic_member_bytes, besides their metadata. */
-static size_t overhead_bytes(const struct classic_group *g)
-{
-    size_t bytes = g->member_count * sizeof(struct classic_member);
-    for (const struct classic_pending *p = g->pending; p != NULL; p = p->hh.next)
-        bytes += sizeof(*p) + strlen(p->id);
-    return bytes;
-}
-
 size_t coordinator_group_bytes(const struct group_coordinator *c, enum group_space space, const char *group)
 {
     if (space == SPACE_OFFSETS)
         return offsets_table_group_bytes(c->state->offsets, group);
     if (space != SPACE_NATIVE_MEMBERS) {
-        const struct classic_group *g = classic_group_find(classic_coordinator_groups(c->classic), group);
-        return g == NULL ? 0
-                         : classic_group_size(g) + (space == SPACE_CLASSIC_MEMORY ? overhead_bytes(g) : 0);
+        struct classic_usage usage = classic_usage_of(classic_coordinator_groups(c->classic), group);
+        return space == SPACE_CLASSIC_MEMORY ? usage.bytes + usage.overhead_bytes : usage.bytes;
     }
+
     const struct consumer_group *g = group_table_find(&c->state->groups, group);
     size_t bytes = 0;
     for (const struct consumer_member *m = g != NULL ? g->members : NULL; m != NULL; m = m->hh.next)
@@ -110,8 +113,7 @@ uint64_t coordinator_group_creator(const struct group_coordinator *c, enum group
         const struct consumer_group *g = group_table_find(&c->state->groups, group);
         return g != NULL ? g->creator : 0;
     }
-    const struct classic_group *g = classic_group_find(classic_coordinator_groups(c->classic), group);
-    return g != NULL ? g->creator : 0;
+    return classic_creator_of(classic_coordinator_groups(c->classic), group);
 }
 
 struct created_sum {
@@ -130,9 +132,7 @@ static void visit_space(struct created_sum *sum, void (*each)(void *data, const 
         for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next)
             each(sum, g->name);
     else
-        for (const struct classic_group *g = classic_coordinator_groups(c->classic)->groups; g != NULL;
-             g = g->hh.next)
-            each(sum, g->name);
+        classic_each_name(classic_coordinator_groups(c->classic), each, sum);
 }
 
 /* A group that is in several spaces counts in the first. */

@@ -2,7 +2,7 @@
 #include "node/monitor/events.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/partition/holes/lost_offsets.h"
+#include "node/partition/lost_offsets.h"
 #include "node/partition/partition.h"
 #include "proto/batch.h"
 #include "proto/queue/message.h"

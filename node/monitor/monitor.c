@@ -4,7 +4,7 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/config/cores.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/alert_metrics.h"

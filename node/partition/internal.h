@@ -5,21 +5,21 @@
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
 #include "node/cluster/recovery/loss.h"
-#include "node/partition/cleaner/replica.h"
+#include "node/partition/cleaner_access.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
-#include "node/partition/holes/give_up.h"
+#include "node/partition/give_up.h"
 #include "node/partition/large_reads.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"
 #include "node/partition/producers/producer_state.h"
-#include "node/partition/removal/replica.h"
+#include "node/partition/removal_replica.h"
 #include "node/partition/scrub.h"
 #include "node/partition/skips.h"
-#include "node/partition/tiering/replica.h"
-#include "node/partition/transactions/verification.h"
+#include "node/partition/tiering_replica.h"
 #include "node/partition/validation.h"
+#include "node/partition/verification.h"
 #include "node/security/fair_pool.h"
 
 struct state_machine_entry {
@@ -130,8 +130,8 @@ struct partition {
 
     struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
     struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
-    struct list remote_calls, loads; /* See tiering/remote_call.h and tiering/read.h. */
-    struct bytes known_times;        /* See tiering/known_times.h. */
+    struct list remote_calls, loads; /* See remote_call.h and read.h. */
+    struct bytes known_times;        /* See known_times.h. */
     struct env_task wake;
     struct env_timer more_wakes; /* Continues the notification of watchers in the next loop iteration. */
     struct partition_metrics metrics;
@@ -184,7 +184,7 @@ bool watch_wake(struct partition *p, unsigned limit);
 bool watch_fail(struct partition *p, unsigned limit);
 bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
-/* ---- transactions/isolation.c ---- */
+/* ---- isolation.c ---- */
 
 /* Filters the result of a successful read, or lists its aborted transactions. Returns 0,
  * ERR_OFFSET_NOT_AVAILABLE, or an error of partition_read_each_abort. */
@@ -235,15 +235,13 @@ void producers_report(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
 void producers_expire_idle(struct partition *p);
 
-/* ---- transactions/orphans.c ---- */
+/* ---- orphans.c ---- */
 
 /* On a leader, aborts the transactions whose end was lost together with a majority. */
 void orphans_abort(struct partition *p);
 
 /* ---- retention.c ---- */
 
-/* Returns the offset below which the partition's queues need no record; at most the high watermark. */
-int64_t retention_held_offset(const struct partition *p);
 uint64_t retention_kept_index(void *partition); /* Implements `kept_index` of the Raft group. */
 /* Returns the oldest timestamp that a limit keeps, or -1 if nothing may be deleted by age. */
 int64_t retention_oldest_ms(const struct partition *p, int64_t limit_ms);

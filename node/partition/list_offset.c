@@ -1,7 +1,7 @@
 /* Implements ListOffsets: finds the start offset, the end offset, or the offset for a timestamp. */
 #include "node/partition/internal.h"
 
-#include "node/partition/tiering/remote_call.h"
+#include "node/partition/remote_call.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

@@ -7,6 +7,9 @@
  * readers never see records at or above the high watermark; and the producer table is derived from the
  * committed log, so it is the same on every replica.
  *
+ * The files of this folder are the replica, and only they see its struct. It is built from producers/,
+ * removal/ and transactions/, which know no partition. cleaner/ is above it, and uses cleaner_access.h.
+ *
  * Every request calls its callback exactly once, even on an error, and never from inside the submitting call.
  * The caller owns the request struct and must keep it in place until then. All functions must be called on
  * the event loop. */
@@ -15,7 +18,7 @@
 
 #include "node/cluster/cluster.h"
 #include "node/partition/produce_req.h"
-#include "node/partition/tiering/read.h"
+#include "node/partition/read.h"
 #include "node/partition/transactions/isolation.h"
 #include "node/storage/throttle.h"
 
@@ -141,7 +144,7 @@ bool partition_is_readable_follower(const struct partition *p);
  * - ERR_DUPLICATE_SEQUENCE: the batch is already committed, but its offset is no longer known.
  * - ERR_INVALID_TRANSACTION_STATE: the producer has an open transaction, and the batch is not part of it.
  *
- * The first batch of a transaction waits for its verification (transactions/transactions.h), and can get the
+ * The first batch of a transaction waits for its verification (transactions.h), and can get the
  * errors of partition_join_transaction. Batches of other producers overtake it meanwhile. */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
@@ -220,7 +223,7 @@ struct fetch_req {
  * above the log end offset fails with ERR_OFFSET_OUT_OF_RANGE. In the second case the leader first confirms
  * its leadership with ReadIndex, because a deposed leader's log may be shorter than its successor's.
  *
- * The batches lack the removed records (removal/removal.h). A read from the bucket can fail with
+ * The batches lack the removed records (removal.h). A read from the bucket can fail with
  * ERR_REMOTE_UNAVAILABLE.
  *
  * A read from a file may start much later than this call. `available_bytes` is called at that point and

@@ -5,13 +5,9 @@
 
 #include "node/base/buf.h"
 #include "node/base/list.h"
+#include "node/partition/producers/batch_origin.h"
 #include <stdbool.h>
 #include <stdint.h>
-
-/* Identifies a chained producer (producers/chain.h). Any other has zeros. */
-struct chain_owner {
-    uint64_t name_check, ticket;
-};
 
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
@@ -26,27 +22,12 @@ enum batch_purpose {
 typedef int batch_admit_fn(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
                            char *message, size_t message_size);
 
-/* A producer id from here on is the hash of an idempotency key, and has a single batch. The cluster counts
- * the ids of real producers from 0. */
-#define PRODUCER_ID_FIRST_KEY (INT64_C(1) << 62)
-
 enum { KEY_IS_STORED = 1, KEY_IS_HELD };
 /* The result of the search for an idempotency key among those below `end_offset`. */
 struct idempotency_search {
     int64_t offset, time_ms; /* Of the earlier batch. The time is 0 if there is none. */
     int64_t end_offset;
     bool has_failed;
-};
-
-/* Describes a producer's earlier batches that are not acknowledged yet, because they are in flight or were
- * rejected with a retriable error. Only batches with the same epoch, partition and connection count. `first`
- * and `last` are the base sequences of the oldest and the newest one. */
-struct unacked_sequences {
-    bool tracked;       /* False if the frontend does not track batches; all other fields are then zero. */
-    bool first_attempt; /* The new batch is not a retry of an unacknowledged batch. */
-    bool any;           /* At least one earlier batch is unacknowledged. */
-    int32_t first;
-    int32_t last;
 };
 
 struct produce_req {

@@ -8,7 +8,7 @@
  *
  * A replica with a full disk cannot store that entry until it deletes something. It therefore applies the
  * limits locally, and proposes the resulting start offset if it is or becomes the leader. It does not do so
- * with remote storage, where its segments are only a part of the partition (tiering/expiry.c).
+ * with remote storage, where its segments are only a part of the partition (tiering_expiry.c).
  *
  * The partition's queues hold the records that they have not settled (partition_extension.held_offset).
  * Retention by age stops there, but size limits and DeleteRecords do not. A queue's private topic has no

@@ -3,7 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/env/sabotage.h"
-#include "node/partition/producers/producer_snapshot.h"
+#include "node/partition/producer_snapshot.h"
 #include "node/partition/producers/producer_users.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/unknown_fields.h"

@@ -3,7 +3,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/queue/engine_internal.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/fence.h"

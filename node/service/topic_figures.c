@@ -2,7 +2,7 @@
 #include "node/service/topic_figures.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "node/service/router.h"
 
 unsigned view_expected_in_sync(const struct partition_meta *partition)

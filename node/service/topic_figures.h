@@ -16,7 +16,7 @@ struct topic_health view_topic_health(const struct service *s, const struct topi
 bool view_led_replica(const struct service *s, const struct partition_meta *partition,
                       struct replica_view *view);
 
-/* See partition/tiering/tiering.h. */
+/* See partition/tiering.h. */
 struct remote_view {
     int64_t local_start_offset;
     uint64_t remote_bytes, upload_backlog_bytes;

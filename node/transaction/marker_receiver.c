@@ -1,7 +1,7 @@
 /* Writes the markers that a coordinator on another node has sent, and responds once each has a result. */
 #include "node/transaction/markers.h"
 
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "proto/schema/transaction.pb-c.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include "node/transaction/markers.h"
 
 #include "node/base/assert.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "proto/schema/transaction.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

@@ -3,7 +3,7 @@
  *
  * A marker is sent until its partition has committed it or has been deleted: again after an error, and also
  * as soon as the partition has another leader. Partitions ignore copies
- * (node/partition/transactions/transactions.h). Private to node/transaction. */
+ * (node/partition/transactions.h). Private to node/transaction. */
 #ifndef TRANSACTION_MARKERS_H
 #define TRANSACTION_MARKERS_H
 

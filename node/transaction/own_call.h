@@ -3,7 +3,7 @@
 #ifndef TRANSACTION_OWN_CALL_H
 #define TRANSACTION_OWN_CALL_H
 
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/transaction/runtime.h"
 
 /* These numbers are sent. */

@@ -1,4 +1,4 @@
-/* Carries a partition's question (node/partition/transactions/transactions.h) to the coordinator, on this
+/* Carries a partition's question (node/partition/transactions.h) to the coordinator, on this
  * node or another one, and repeats it across elections. A repetition is safe: adding a partition twice has
  * no effect, and after the transaction's end the question's epoch is fenced. The node's own calls
  * (own_call.h) travel in the same way. */

@@ -28,7 +28,7 @@ APPLYING_CODE = """
     node/selector/selector_tree.c proto/label.c proto/subject.c proto/queue/pattern.c proto/queue/policy.c proto/queue/settings.c
     proto/queue/dependencies.c proto/queue/subjects.c
     node/coordinator/*/*_table.c node/transaction/id_table.c node/queue/table/*.c node/queue/move/move_table.c
-    node/queue/dedup/recent_ids.c node/partition/cleaner/compaction.c node/partition/producers/producer_state.c
+    node/queue/dedup/recent_ids.c node/partition/compaction.c node/partition/producers/producer_state.c
     node/partition/removal/removal_state.c node/partition/skips.c node/remote/remote_log.c""".split()
 # These files among them only decide what a node proposes, routes or caches.
 LOCAL_CODE = {"changes.c", "metadata_log.c", "metadata_space.c", "queue_routing.c", "routing_budget.c", "state_memory.c"}

@@ -33,13 +33,14 @@ frontend_headers=(
     node/cluster/metadata/topic_config.h
     node/cluster/metadata/topic_subjects.h
     node/cluster/moves/partition_change.h
-    node/coordinator/classic/classic_messages.h
+    node/coordinator/group/classic_messages.h
     node/coordinator/native/engine_poll.h
     node/coordinator/native/engine_push.h
     node/coordinator/offsets/offset_commit.h
-    node/coordinator/partition_set.h
+    node/coordinator/group/partition_set.h
     node/partition/cleaner/cleaner_view.h
     node/partition/produce_req.h
+    node/partition/producers/batch_origin.h
     node/partition/record_check.h
     node/partition/removal/offset_set.h
     node/partition/skips.h

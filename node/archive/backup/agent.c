@@ -6,7 +6,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

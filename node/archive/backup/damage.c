@@ -4,7 +4,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/partition.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "node/remote/problems.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 #include "node/archive/clone/replay.h"
+#include "node/partition/producer_snapshot.h"
 #include "node/partition/producers/chain.h"
-#include "node/partition/producers/producer_snapshot.h"
 #include "node/partition/producers/producer_users.h"
 #include "node/partition/skips.h"
 #include "node/queue/table/state_entry.h"

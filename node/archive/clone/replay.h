@@ -3,7 +3,7 @@
 #ifndef ARCHIVE_CLONE_REPLAY_H
 #define ARCHIVE_CLONE_REPLAY_H
 
-#include "node/partition/cleaner/compaction.h"
+#include "node/partition/compaction.h"
 #include "node/partition/removal/removal_state.h"
 #include "node/queue/dedup/recent_ids.h"
 #include "node/queue/table/table.h"

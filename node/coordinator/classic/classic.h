@@ -19,8 +19,8 @@
 #ifndef COORDINATOR_CLASSIC_CLASSIC_H
 #define COORDINATOR_CLASSIC_CLASSIC_H
 
-#include "node/coordinator/classic/classic_messages.h"
 #include "node/coordinator/classic/classic_table.h"
+#include "node/coordinator/group/classic_messages.h"
 #include <stdint.h>
 
 struct classic;
@@ -127,7 +127,20 @@ void classic_view_close(struct classic_view *view);
 /* Calls `each` for every group. The views have a member count but no member list. */
 void classic_each(const struct classic *c, void (*each)(void *data, const struct classic_view *view),
                   void *data);
+void classic_each_name(const struct classic *c, void (*each)(void *data, const char *group), void *data);
 bool classic_has_members(const struct classic *c, const char *group);
+
+struct classic_usage {
+    size_t bytes;          /* The members' metadata and assignments. */
+    size_t overhead_bytes; /* What the members and the pending ids take of `node_bytes` besides. */
+};
+/* Visits all members of the group. Returns zeros for an unknown group. */
+struct classic_usage classic_usage_of(const struct classic *c, const char *group);
+/* Returns the user_tag of the group's creator, or 0. */
+uint64_t classic_creator_of(const struct classic *c, const char *group);
+/* Returns the size of the table, including the transitions in flight. */
+size_t classic_table_bytes(const struct classic *c);
+
 /* Removes an empty group from memory when it is deleted. */
 void classic_delete_group(struct classic *c, const char *group);
 

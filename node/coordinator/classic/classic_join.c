@@ -1,7 +1,7 @@
 /* Handles JoinGroup: validates the request, then adds, updates or replaces a member. */
 #include "node/coordinator/classic/classic_internal.h"
-#include "node/coordinator/native/group_table.h"
 #include "node/env/limit_usage.h"
+#include "proto/group_limits.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>

@@ -2,8 +2,8 @@
  */
 #include "node/cluster/metadata/metadata.h"
 #include "node/coordinator/classic/classic_internal.h"
-#include "node/coordinator/native/engine.h"
-#include "node/coordinator/subscriptions.h"
+#include "node/coordinator/group/subscriptions.h"
+#include "node/coordinator/group/topics.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

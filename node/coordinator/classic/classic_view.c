@@ -2,6 +2,7 @@
 #include "node/coordinator/classic/classic_internal.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+#include <string.h>
 
 static void view_group(const struct classic_group *g, struct classic_view *view)
 {
@@ -57,10 +58,39 @@ void classic_each(const struct classic *c, void (*each)(void *data, const struct
     }
 }
 
+void classic_each_name(const struct classic *c, void (*each)(void *data, const char *group), void *data)
+{
+    for (const struct classic_group *g = c->groups; g != NULL; g = g->hh.next)
+        each(data, g->name);
+}
+
 bool classic_has_members(const struct classic *c, const char *group)
 {
     const struct classic_group *g = classic_group_find(c, group);
     return g != NULL && (g->member_count > 0 || g->pending != NULL);
+}
+
+struct classic_usage classic_usage_of(const struct classic *c, const char *group)
+{
+    const struct classic_group *g = classic_group_find(c, group);
+    if (g == NULL)
+        return (struct classic_usage){0};
+
+    size_t overhead_bytes = g->member_count * sizeof(struct classic_member);
+    for (const struct classic_pending *p = g->pending; p != NULL; p = p->hh.next)
+        overhead_bytes += sizeof(*p) + strlen(p->id);
+    return (struct classic_usage){classic_group_size(g), overhead_bytes};
+}
+
+uint64_t classic_creator_of(const struct classic *c, const char *group)
+{
+    const struct classic_group *g = classic_group_find(c, group);
+    return g != NULL ? g->creator : 0;
+}
+
+size_t classic_table_bytes(const struct classic *c)
+{
+    return c->table->bytes + c->in_flight_bytes;
 }
 
 void classic_delete_group(struct classic *c, const char *group)

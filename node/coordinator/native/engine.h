@@ -25,11 +25,12 @@
 #define COORDINATOR_NATIVE_ENGINE_H
 
 #include "node/base/list.h"
-#include "node/coordinator/classic/classic_messages.h"
+#include "node/coordinator/group/classic_messages.h"
+#include "node/coordinator/group/records.h"
+#include "node/coordinator/group/topics.h"
 #include "node/coordinator/native/engine_poll.h"
 #include "node/coordinator/native/engine_push.h"
 #include "node/coordinator/native/group_table.h"
-#include "node/coordinator/records.h"
 
 #define ENGINE_PROTOCOL "flotilla"
 
@@ -55,30 +56,6 @@ struct engine_settings {
 struct engine_time {
     uint64_t now_ms; /* Monotonic clock. */
     int64_t wall_ms;
-};
-
-/* A topic of the cluster. struct engine_topics lists them sorted by name. */
-struct engine_topic {
-    const char *name;
-    const uint8_t *id;
-    uint32_t partition_count;
-    bool internal; /* Patterns never match internal topics. */
-    uint64_t changed; /* The version of the list in which it was created or last changed. */
-};
-struct engine_topics {
-    const struct engine_topic *items;
-    size_t count;
-    /* Returns true if the partition has a replica in the rack. May be NULL. */
-    bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
-    /* The rights of a member. Both are NULL if every member has all rights. A member that may not read its
-     * group is removed, and a member is assigned only topics that it may describe. A change of rights must be
-     * reported with engine_topics_changed. */
-    bool (*may_read_group)(void *data, const Flotilla__MemberValue *member, const char *group);
-    bool (*may_describe_topic)(void *data, const Flotilla__MemberValue *member, const char *topic);
-    /* Returns the name under which the user's shares count. If it is NULL, that is the user's own. */
-    const char *(*account_of)(void *data, const char *user);
-    void *data;
-    uint64_t rights_changed; /* The version of the list in which the rights last changed. */
 };
 
 /* Kinds of membership change, for logs and metrics. */

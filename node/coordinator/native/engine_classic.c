@@ -1,6 +1,6 @@
 /* Serves the members that use Kafka's classic protocol in a group of the engine; see engine_classic.h. */
+#include "node/coordinator/group/subscriptions.h"
 #include "node/coordinator/native/engine_internal.h"
-#include "node/coordinator/subscriptions.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/kafka/errors.h"
@@ -16,21 +16,12 @@ static char *text(const char *s)
     return (char *)(uintptr_t)s;
 }
 
-/* Returns false if no topic can have the name. */
-static bool copy_topic_name(struct kafka_string from, char to[TOPIC_NAME_MAX + 1])
-{
-    if (from.size > TOPIC_NAME_MAX || memchr(from.data, '\0', (size_t)from.size) != NULL)
-        return false;
-    snprintf(to, TOPIC_NAME_MAX + 1, "%.*s", (int)from.size, from.data);
-    return true;
-}
-
 static bool add_subscribed(void *data, const struct consumer_topic *topic)
 {
     Flotilla__MemberValue *value = data;
     char name[TOPIC_NAME_MAX + 1];
     size_t count = value->n_topics;
-    if (!copy_topic_name(topic->name, name))
+    if (!classic_copy_topic_name(topic->name, name))
         return true;
     if ((count & (count + 1)) == 0)
         value->topics = memory_realloc(value->topics, 2 * (count + 1) * sizeof(value->topics[0]));
@@ -74,42 +65,6 @@ Flotilla__MemberValue *classic_member_value(const struct classic_join *join)
         free(value.topics[i]);
     free(value.topics);
     return copy;
-}
-
-struct partition_reader {
-    const struct engine_topics *topics;
-    struct partition_set *set;
-};
-
-static bool add_partitions(void *data, const struct consumer_topic *from)
-{
-    const struct partition_reader *r = data;
-    char name[TOPIC_NAME_MAX + 1];
-    const struct engine_topic *topic =
-        copy_topic_name(from->name, name) ? engine_topics_find(r->topics, name) : NULL;
-    for (uint32_t i = 0; topic != NULL && i < from->partition_count && r->set->count < PARTITION_SET_MAX; i++)
-        if (consumer_topic_partition(from, i) < topic->partition_count)
-            partition_set_append(r->set, topic->id, consumer_topic_partition(from, i));
-    return true;
-}
-
-bool classic_add_owned(const struct engine_topics *topics, const void *bytes, size_t size,
-                       struct partition_set *set)
-{
-    struct kafka_string rack;
-    bool is_valid = consumer_subscription_read_owned(bytes, size, add_partitions,
-                                                     &(struct partition_reader){topics, set}, &rack);
-    partition_set_sort(set);
-    return is_valid;
-}
-
-bool classic_add_assigned(const struct engine_topics *topics, const void *bytes, size_t size,
-                          struct partition_set *set)
-{
-    bool is_valid = size == 0 || consumer_assignment_read(bytes, size, add_partitions,
-                                                          &(struct partition_reader){topics, set});
-    partition_set_sort(set);
-    return is_valid;
 }
 
 bool classic_write_assignment(const struct engine *e, const struct partition_set *set, struct bytes *out)

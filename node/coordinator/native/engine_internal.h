@@ -151,12 +151,6 @@ void poll_complete(struct engine_group *g, const struct event *event, uint64_t n
 /* Returns the heap value of a classic member, from the first of its protocols, or NULL if that subscription
  * is malformed or too large. */
 Flotilla__MemberValue *classic_member_value(const struct classic_join *join);
-/* These two functions add the partitions that an encoded subscription owns, or an assignment names, to a set.
- * They return false if the bytes are malformed. */
-bool classic_add_owned(const struct engine_topics *topics, const void *bytes, size_t size,
-                       struct partition_set *set);
-bool classic_add_assigned(const struct engine_topics *topics, const void *bytes, size_t size,
-                          struct partition_set *set);
 /* Appends an encoded assignment to `out`. Returns false if it omits a topic whose name is unknown. */
 bool classic_write_assignment(const struct engine *e, const struct partition_set *set, struct bytes *out);
 bool classic_supports(const Flotilla__MemberValue *value, const char *protocol);
@@ -250,9 +244,6 @@ const char *draft_common_protocol(const struct draft *d, const Flotilla__MemberV
 
 /* ---- engine_target.c ---- */
 
-/* Returns the topic with this name, or NULL. */
-const struct engine_topic *engine_topics_find(const struct engine_topics *topics, const char *name);
-
 /* Returns the name of the group's assignor, which the oldest member chooses. A member that polls may leave
  * the choice to the next one. */
 const char *draft_assignor(const struct draft *d);
@@ -261,7 +252,6 @@ void draft_retarget(struct draft *d, const struct engine_topics *topics);
 
 /* ---- engine_pattern.c ---- */
 
-bool topic_pattern_matches(const char *pattern, const char *name);
 /* Matches all patterns needed for the group's next transition against the topics. Returns false if the time
  * slice ended first. */
 bool patterns_match_topics(struct engine_group *g, const struct engine_topics *topics);

@@ -16,29 +16,6 @@ struct pattern {
     UT_hash_handle hh;
 };
 
-/* Returns true if `name` matches the pattern, in which `*` matches any sequence and `?` one character. */
-bool topic_pattern_matches(const char *pattern, const char *name)
-{
-    const char *star = NULL, *resume = NULL;
-    while (*name != '\0') {
-        if (*pattern == '*') {
-            star = ++pattern;
-            resume = name;
-        } else if (*pattern == '?' || *pattern == *name) {
-            pattern++;
-            name++;
-        } else if (star != NULL) {
-            pattern = star;
-            name = ++resume;
-        } else {
-            return false;
-        }
-    }
-    while (*pattern == '*')
-        pattern++;
-    return *pattern == '\0';
-}
-
 static enum pattern_syntax syntax_of(const Flotilla__MemberValue *member)
 {
     return member->polls ? PATTERN_REGEX : PATTERN_GLOB;

@@ -3,7 +3,7 @@
 #ifndef COORDINATOR_NATIVE_ENGINE_POLL_H
 #define COORDINATOR_NATIVE_ENGINE_POLL_H
 
-#include "node/coordinator/partition_set.h"
+#include "node/coordinator/group/partition_set.h"
 
 /* The values of engine_poll.epoch that are commands. Any positive value makes the poll a heartbeat. */
 enum {

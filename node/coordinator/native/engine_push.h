@@ -3,7 +3,7 @@
 #define COORDINATOR_NATIVE_ENGINE_PUSH_H
 
 #include "node/base/list.h"
-#include "node/coordinator/partition_set.h"
+#include "node/coordinator/group/partition_set.h"
 
 /* The engine's state for a client connection, embedded in the frontend's connection. One connection may serve
  * members of many groups and engines. */

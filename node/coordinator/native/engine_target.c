@@ -8,18 +8,6 @@
 
 /* ---- subscriptions ---- */
 
-static int compare_name(const void *name, const void *topic)
-{
-    return strcmp(name, ((const struct engine_topic *)topic)->name);
-}
-
-const struct engine_topic *engine_topics_find(const struct engine_topics *topics, const char *name)
-{
-    return topics->count == 0
-               ? NULL
-               : bsearch(name, topics->items, topics->count, sizeof(topics->items[0]), compare_name);
-}
-
 /* Returns the first marked index at or after `from`, or `count`. Uses memchr because a group typically
  * subscribes to few of many topics. */
 static uint32_t next_marked(const bool *marks, size_t from, size_t count)

@@ -10,16 +10,11 @@
 #define COORDINATOR_NATIVE_GROUP_TABLE_H
 
 #include "node/base/hash.h"
-#include "node/coordinator/partition_set.h"
+#include "node/coordinator/group/classic_messages.h"
+#include "node/coordinator/group/partition_set.h"
 #include "proto/bytes.h"
 #include "proto/group_limits.h"
 #include "proto/schema/group.pb-c.h"
-
-/* Error message for a request that would exceed the limit on groups. */
-enum {
-    /* Length in bytes. The id of a member of Kafka's classic protocol includes its client id. */
-    GROUP_CLASSIC_ID_MAX = 319,
-};
 
 /* A member's partitions: those it may read, those it must release, and its target. */
 struct member_assignment {

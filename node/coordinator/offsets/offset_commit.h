@@ -3,8 +3,10 @@
 #define COORDINATOR_OFFSETS_OFFSET_COMMIT_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "proto/group_limits.h"
 
 enum {
+    OFFSETS_GROUP_MAX = GROUP_NAME_MAX,
     OFFSETS_METADATA_MAX = 4096, /* Maximum metadata length in characters; see offsets_metadata_fits. */
     OFFSETS_METADATA_MAX_BYTES = 3 * OFFSETS_METADATA_MAX,
     OFFSETS_COMMIT_MAX = 10000, /* Maximum number of offsets in one commit. */

@@ -1,7 +1,7 @@
 #include "node/coordinator/offsets/offsets_table.h"
 
 #include "node/base/hash.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets/offset_commit.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "node/partition/cleaner/leader.h"
 #include "node/partition/cleaner/pass.h"
 #include "node/partition/cleaner/policy.h"
-#include "node/partition/internal.h"
+#include "node/partition/cleaner_access.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -50,32 +50,34 @@ struct cleaner {
 
 int64_t cleaner_target_offset(const struct partition *p)
 {
-    return p->cleaner.state.target_offset;
+    return partition_cleaner(p)->state.target_offset;
 }
 
 bool cleaner_may_delete(const struct partition *p, int64_t offset)
 {
     const int64_t target = cleaner_target_offset(p);
-    return p->start_is_proposed || p->cleaner.is_proposed ||
-           (topic_config_compacts(&p->config) && offset < target &&
-            log_cleaning(raft_group_log(p->group)).cleaned_offset < target);
+    return partition_is_moving_start(p) || partition_cleaner(p)->is_proposed ||
+           (topic_config_compacts(partition_config(p)) && offset < target &&
+            log_cleaning(raft_group_log(partition_group(p))).cleaned_offset < target);
 }
 
 bool cleaner_describe(const struct partition *p, struct cleaner_view *view)
 {
-    if (!topic_config_compacts(&p->config))
+    if (!topic_config_compacts(partition_config(p)))
         return false;
-    const struct cleaner_replica *r = &p->cleaner;
-    const struct log *log = raft_group_log(p->group);
+    const struct cleaner_replica *r = partition_cleaner(p);
+    const struct log *log = raft_group_log(partition_group(p));
     struct log_cleaning progress = log_cleaning(log);
-    bool waits = raft_group_is_ready_leader(p->group) && progress.cleaned_offset >= r->state.target_offset;
+    bool waits =
+        raft_group_is_ready_leader(partition_group(p)) && progress.cleaned_offset >= r->state.target_offset;
     size_t count;
     struct log_segment_summary *segments = log_summarize(log, &count);
     *view = (struct cleaner_view){
         .target_offset = r->state.target_offset,
         .cleaned_offset = progress.cleaned_offset,
         .horizon_offset = progress.purged_offset,
-        .dirty_bytes = policy_bytes_between(segments, count, &p->skips, progress.cleaned_offset, INT64_MAX),
+        .dirty_bytes =
+            policy_bytes_between(segments, count, partition_skips(p), progress.cleaned_offset, INT64_MAX),
         .is_cleaning = r->pass != NULL,
         .status = r->status,
         .held_by = waits ? r->held_by : 0,
@@ -88,8 +90,8 @@ static void add_to_gauges(void *data, struct partition *p)
 {
     struct cleaner *c = data;
     struct cleaner_view view;
-    if (p->removals.state.removed.runs > c->removed_runs)
-        c->removed_runs = p->removals.state.removed.runs;
+    if (partition_removals(p)->state.removed.runs > c->removed_runs)
+        c->removed_runs = partition_removals(p)->state.removed.runs;
     if (!cleaner_describe(p, &view))
         return;
     c->dirty_bytes += view.dirty_bytes;
@@ -152,32 +154,33 @@ static void note_success(struct cleaner *c, struct partition *p)
     const struct pass *pass = &c->pass;
     c->passes++;
     c->undecodable_batches += pass->filter.undecodable_batches;
-    p->cleaner.status = 0;
-    p->cleaner.failures = 0;
+    partition_modify_cleaner(p)->status = 0;
+    partition_modify_cleaner(p)->failures = 0;
     if (pass->reclaims)
         return;
     LOG(c->logger, LOG_INFO, "compaction pass completed",
         "group=%s cleaned=%" PRId64 " target=%" PRId64 " horizon=%" PRId64 " keys=%zu read_bytes=%" PRIu64
         " size_bytes=%" PRIu64 " took_ms=%" PRIu64,
-        p->name, pass->progress.cleaned_offset, pass->filter.options.target_offset,
+        partition_name(p), pass->progress.cleaned_offset, pass->filter.options.target_offset,
         pass->progress.purged_offset, pass->filter.keys.count, c->counted_read_bytes,
-        log_size_bytes(raft_group_log(p->group)), (env_now_ns(c->env) - c->pass_began_ns) / NS_PER_MS);
+        log_size_bytes(raft_group_log(partition_group(p))),
+        (env_now_ns(c->env) - c->pass_began_ns) / NS_PER_MS);
 }
 
 static void postpone(struct cleaner *c, struct partition *p, uint64_t wait_ms)
 {
-    p->cleaner.retry_ns = env_now_ns(c->env) + wait_ms * NS_PER_MS;
+    partition_modify_cleaner(p)->retry_ns = env_now_ns(c->env) + wait_ms * NS_PER_MS;
 }
 
 static void note_failure(struct cleaner *c, struct partition *p, int status)
 {
     c->failures++;
-    p->cleaner.status = status;
-    uint64_t wait_ms =
-        backoff_delay(c->options.check_ms, BACKOFF_CHECKS_MAX * c->options.check_ms, ++p->cleaner.failures);
+    partition_modify_cleaner(p)->status = status;
+    uint64_t wait_ms = backoff_delay(c->options.check_ms, BACKOFF_CHECKS_MAX * c->options.check_ms,
+                                     ++partition_modify_cleaner(p)->failures);
     postpone(c, p, wait_ms);
-    LOG(c->logger, LOG_WARN, "compaction pass failed", "group=%s error=%s retry_ms=%" PRIu64, p->name,
-        error_name(status), wait_ms);
+    LOG(c->logger, LOG_WARN, "compaction pass failed", "group=%s error=%s retry_ms=%" PRIu64,
+        partition_name(p), error_name(status), wait_ms);
 }
 
 static void start_next(struct env_task *task);
@@ -200,7 +203,7 @@ static void on_pass_done(struct pass *pass, int status)
 
 static bool is_due(const struct cleaner *c, const struct partition *p)
 {
-    return env_now_ns(c->env) >= p->cleaner.retry_ns && pass_is_due(p);
+    return env_now_ns(c->env) >= partition_cleaner(p)->retry_ns && pass_is_due(p);
 }
 
 static void add_to_round(void *data, struct partition *p)
@@ -212,7 +215,7 @@ static void add_to_round(void *data, struct partition *p)
         c->round_capacity = 2 * c->round_capacity + 16;
         c->round = memory_realloc(c->round, c->round_capacity * sizeof *c->round);
     }
-    c->round[c->round_count++] = p->raft_group_id;
+    c->round[c->round_count++] = partition_group_id(p);
 }
 
 /* Returns the next replica of the round that is still due, or NULL. */
@@ -260,10 +263,10 @@ struct cleaner *cleaner_create(const struct cleaner_options *options)
 {
     struct cleaner *c = memory_zalloc(sizeof *c);
     c->options = *options;
-    c->env = options->broker->env;
-    c->logger = options->broker->options.logger;
+    c->env = broker_options_of(options->broker)->env;
+    c->logger = broker_options_of(options->broker)->logger;
     c->pass.data = c;
-    add_metrics(c, options->broker->options.metrics);
+    add_metrics(c, broker_options_of(options->broker)->metrics);
     cleaner_leader_start(&c->leader, options->broker, options->rpc);
     env_timer_start(c->env, &c->timer, options->check_ms * NS_PER_MS, on_timer);
     return c;

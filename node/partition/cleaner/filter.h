@@ -14,7 +14,7 @@
 #define PARTITION_CLEANER_FILTER_H
 
 #include "node/partition/cleaner/key_map.h"
-#include "node/partition/cleaner/thinner.h"
+#include "node/partition/removal/thinner.h"
 #include "node/storage/log/log_aborts.h"
 #include "node/storage/log/log_rewrite.h"
 

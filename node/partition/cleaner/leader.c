@@ -5,8 +5,8 @@
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/cleaner/reclaim.h"
-#include "node/partition/internal.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/cleaner_access.h"
+#include "node/partition/transactions.h"
 #include "node/storage/log/log_rewrite.h"
 #include "proto/schema/peer.pb-c.h"
 #include "proto/util/memory.h"
@@ -32,7 +32,7 @@ struct query {
 
 static int64_t cleaned_in_files(const struct partition *p)
 {
-    const struct log *log = raft_group_log(p->group);
+    const struct log *log = raft_group_log(partition_group(p));
     int64_t cleaned = log_cleaning(log).cleaned_offset;
     return cleaned < log_end_offset(log) ? cleaned : log_end_offset(log);
 }
@@ -41,14 +41,16 @@ static int64_t cleaned_in_files(const struct partition *p)
  * `p` is NULL if this node has no running replica. */
 static struct cleaner_report report_of(const struct partition *p)
 {
-    if (p == NULL || raft_group_failure(p->group, NULL) != 0 || raft_group_catching_up(p->group))
+    if (p == NULL || raft_group_failure(partition_group(p), NULL) != 0 ||
+        raft_group_catching_up(partition_group(p)))
         return (struct cleaner_report){0};
-    int64_t cleaned = cleaned_in_files(p), in_memory = raft_group_memory_start_offset(p->group);
-    int64_t rewritable = log_rewritable_offset(raft_group_log(p->group), raft_group_snapshot_index(p->group));
+    int64_t cleaned = cleaned_in_files(p), in_memory = raft_group_memory_start_offset(partition_group(p));
+    int64_t rewritable = log_rewritable_offset(raft_group_log(partition_group(p)),
+                                               raft_group_snapshot_index(partition_group(p)));
     return (struct cleaner_report){
         .cleaned_offset = cleaned < in_memory ? cleaned : in_memory,
-        .lacks_snapshot =
-            in_memory < cleaned || rewritable < p->cleaner.state.target_offset || reclaim_lacks_snapshot(p),
+        .lacks_snapshot = in_memory < cleaned || rewritable < partition_cleaner(p)->state.target_offset ||
+                          reclaim_lacks_snapshot(p),
     };
 }
 
@@ -82,16 +84,16 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 
 static bool leads_compacted(const struct partition *p)
 {
-    return topic_config_compacts(&p->config) && !p->config.is_migrating &&
-           remote_log_is_empty(&p->tiering.log) && raft_group_is_ready_leader(p->group);
+    return topic_config_compacts(partition_config(p)) && !partition_config(p)->is_migrating &&
+           !partition_has_remote_log(p) && raft_group_is_ready_leader(partition_group(p));
 }
 
 /* An erased record can stay on disk after the log start offset has passed it, such as beside a kept entry. */
 static bool leads_with_removals(const struct partition *p)
 {
-    return ((partition_has_removals(p) && remote_log_is_empty(&p->tiering.log)) ||
-            p->removals.state.erased.runs > 0) &&
-           raft_group_is_ready_leader(p->group);
+    return ((partition_has_removals(p) && !partition_has_remote_log(p)) ||
+            partition_removals(p)->state.erased.runs > 0) &&
+           raft_group_is_ready_leader(partition_group(p));
 }
 
 static void merge_report(struct cleaner_report *least, struct cleaner_report report)
@@ -110,24 +112,26 @@ static int64_t limit_offset(const struct partition *p)
 
 static bool next_command(const struct partition *p, struct batch_compact *command)
 {
-    const struct compaction state = compaction_in_term(&p->cleaner.state, raft_group_term(p->group));
+    const struct compaction state =
+        compaction_in_term(&partition_cleaner(p)->state, raft_group_term(partition_group(p)));
     struct cleaner_report least = report_of(p);
-    if (!env_sabotaged(p->broker->env, SABOTAGE_HORIZON_BY_TIME))
-        merge_report(&least, p->cleaner.least);
-    struct topic_config config = p->config;
-    if (env_sabotaged(p->broker->env, SABOTAGE_TOMBSTONE_REMOVED_EARLY))
+    if (!env_sabotaged(partition_env(p), SABOTAGE_HORIZON_BY_TIME))
+        merge_report(&least, partition_cleaner(p)->least);
+    struct topic_config config = *partition_config(p);
+    if (env_sabotaged(partition_env(p), SABOTAGE_TOMBSTONE_REMOVED_EARLY))
         config.delete_retention_ms = 0;
     struct policy_input input = {
         .config = &config,
         .state = &state,
-        .skips = &p->skips,
+        .skips = partition_skips(p),
         .now_ms = partition_clock_trusted(p) ? partition_time_ms(p) : -1,
-        .wall_ms = env_wall_ms(p->broker->env),
+        .wall_ms = env_wall_ms(partition_env(p)),
         /* The dirty ratio is known only after this replica has reached the current target. */
         .limit_offset = cleaned_in_files(p) >= state.target_offset ? limit_offset(p) : 0,
         .cleaned_by_all = least.cleaned_offset,
     };
-    struct log_segment_summary *segments = log_summarize(raft_group_log(p->group), &input.segment_count);
+    struct log_segment_summary *segments =
+        log_summarize(raft_group_log(partition_group(p)), &input.segment_count);
     /* A timestamp from before a step back of the wall time can hide newer records, so it does not count. */
     const int64_t latest_ms = partition_timestamp_ms(p);
     for (struct log_segment_summary *s = segments; s < segments + input.segment_count; s++)
@@ -147,17 +151,18 @@ static void on_proposed(struct proposal *proposal, int status)
 
 static void decide(void *data, struct partition *p)
 {
-    struct cleaner_replica *r = &p->cleaner;
+    struct cleaner_replica *r = partition_modify_cleaner(p);
     struct batch_compact command;
     (void)data;
     if (r->is_proposed || !(leads_compacted(p) || leads_with_removals(p)) ||
-        !cluster_metadata_current(p->broker->cluster) || !cluster_is_active(p->broker->cluster))
+        !cluster_metadata_current(partition_cluster(p)) || !cluster_is_active(partition_cluster(p)))
         return;
     if (leads_compacted(p) && next_command(p, &command))
-        r->is_proposed = raft_group_propose_compact(p->group, &r->proposal, &command, on_proposed) == 0;
+        r->is_proposed =
+            raft_group_propose_compact(partition_group(p), &r->proposal, &command, on_proposed) == 0;
     else if (leads_with_removals(p) && (r->least.lacks_snapshot || reclaim_is_wanted(p)))
-        r->is_proposed = raft_group_propose_command(p->group, &r->proposal, BATCH_CONTROL_RECLAIM,
-                                                    p->high_watermark, on_proposed) == 0;
+        r->is_proposed = raft_group_propose_command(partition_group(p), &r->proposal, BATCH_CONTROL_RECLAIM,
+                                                    partition_high_watermark(p), on_proposed) == 0;
 }
 
 /* ---- collecting ---- */
@@ -174,11 +179,11 @@ static void take_reports(struct cleaner_leader *l, const struct query *q)
         struct cleaner_report report = {0};
         if (is_valid)
             report = (struct cleaner_report){m->cleaned_offsets[i], m->lacks_snapshot[i]};
-        const struct compaction *state = &p->cleaner.state;
+        const struct compaction *state = &partition_cleaner(p)->state;
         if (state->horizon_offset < state->target_offset && report.cleaned_offset < state->target_offset &&
-            report.cleaned_offset < p->cleaner.least.cleaned_offset)
-            p->cleaner.held_by = q->node_id;
-        merge_report(&p->cleaner.least, report);
+            report.cleaned_offset < partition_cleaner(p)->least.cleaned_offset)
+            partition_modify_cleaner(p)->held_by = q->node_id;
+        merge_report(&partition_modify_cleaner(p)->least, report);
     }
 }
 
@@ -194,7 +199,7 @@ static void free_query(struct query *q)
 static void clear_held_by(void *data, struct partition *p)
 {
     (void)data;
-    p->cleaner.held_by = 0;
+    partition_modify_cleaner(p)->held_by = 0;
 }
 
 static void end_check(struct cleaner_leader *l)
@@ -258,13 +263,14 @@ static void query_add(struct query *q, uint64_t raft_group_id)
 static void add_to_queries(void *data, struct partition *p)
 {
     struct cleaner_leader *l = data;
-    bool is_queried = (leads_compacted(p) && p->cleaner.state.target_offset > 0) || leads_with_removals(p);
-    p->cleaner.least = report_of(is_queried ? p : NULL);
+    bool is_queried =
+        (leads_compacted(p) && partition_cleaner(p)->state.target_offset > 0) || leads_with_removals(p);
+    partition_modify_cleaner(p)->least = report_of(is_queried ? p : NULL);
     unsigned count;
-    const uint32_t *replicas = raft_group_replicas(p->group, &count);
+    const uint32_t *replicas = raft_group_replicas(partition_group(p), &count);
     for (unsigned i = 0; i < count && is_queried; i++)
-        if (replicas[i] != cluster_self(l->broker->cluster))
-            query_add(query_for(l, replicas[i]), p->raft_group_id);
+        if (replicas[i] != cluster_self(broker_cluster(l->broker)))
+            query_add(query_for(l, replicas[i]), partition_group_id(p));
 }
 
 void cleaner_leader_check(struct cleaner_leader *l)

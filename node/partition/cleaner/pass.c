@@ -5,7 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/cleaner/reclaim.h"
-#include "node/partition/internal.h"
+#include "node/partition/cleaner_access.h"
 #include "proto/util/memory.h"
 
 enum { SCAN_BYTES = 1 << 20, SMALL_SCAN_BYTES = 1 << 12, SMALL_MAP_BYTES = 1 << 10 };
@@ -14,24 +14,25 @@ enum { SCAN_BYTES = 1 << 20, SMALL_SCAN_BYTES = 1 << 12, SMALL_MAP_BYTES = 1 << 
  * the horizon after a repair. */
 static int64_t local_horizon(const struct partition *p, const struct log_cleaning *progress)
 {
-    int64_t horizon = compaction_in_term(&p->cleaner.state, raft_group_term(p->group)).horizon_offset;
+    int64_t horizon =
+        compaction_in_term(&partition_cleaner(p)->state, raft_group_term(partition_group(p))).horizon_offset;
     return horizon < progress->cleaned_offset ? horizon : progress->cleaned_offset;
 }
 
 static bool may_clean(const struct partition *p, int64_t target_offset)
 {
-    return partition_is_running(p) && topic_config_compacts(&p->config) &&
-           raft_group_failure(p->group, NULL) == 0 && !raft_group_catching_up(p->group) &&
-           log_rewritable_offset(raft_group_log(p->group), raft_group_durable_snapshot_index(p->group)) >=
-               target_offset;
+    return partition_is_open(p) && topic_config_compacts(partition_config(p)) &&
+           raft_group_failure(partition_group(p), NULL) == 0 && !raft_group_catching_up(partition_group(p)) &&
+           log_rewritable_offset(raft_group_log(partition_group(p)),
+                                 raft_group_durable_snapshot_index(partition_group(p))) >= target_offset;
 }
 
 static bool compaction_is_due(const struct partition *p)
 {
-    int64_t target = p->cleaner.state.target_offset;
-    if (target == 0 || !remote_log_is_empty(&p->tiering.log)) /* The bucket's copy cannot be rewritten. */
+    int64_t target = partition_cleaner(p)->state.target_offset;
+    if (target == 0 || partition_has_remote_log(p)) /* The bucket's copy cannot be rewritten. */
         return false;
-    struct log_cleaning progress = log_cleaning(raft_group_log(p->group));
+    struct log_cleaning progress = log_cleaning(raft_group_log(partition_group(p)));
     /* Progress above the target comes from a catch-up. The commands that explain it are still to come. */
     bool lags = progress.cleaned_offset < target ||
                 (progress.cleaned_offset == target && progress.purged_offset < local_horizon(p, &progress));
@@ -45,12 +46,12 @@ bool pass_is_due(const struct partition *p)
 
 static struct env *env_of(const struct pass *pass)
 {
-    return pass->partition->broker->env;
+    return partition_env(pass->partition);
 }
 
 static struct log *log_of(const struct pass *pass)
 {
-    return raft_group_log(pass->partition->group);
+    return raft_group_log(partition_group(pass->partition));
 }
 
 /* Returns 0 if the pass may continue. Otherwise its keys may not describe the log any more. */
@@ -86,8 +87,7 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     pass->progress.purged_offset = pass->filter.options.horizon_offset;
     /* The files are durable. If a crash loses this record, the pass is merely repeated. */
     log_set_cleaning(log_of(pass), pass->progress);
-    if (p->extension != NULL)
-        p->extension->compacted(p->extension_state);
+    partition_note_compacted(p);
     pass->cb(pass, 0);
 }
 
@@ -110,10 +110,10 @@ struct log_rewrite_req pass_rewrite_request(struct pass *pass, int64_t below_off
     struct partition *p = pass->partition;
     return (struct log_rewrite_req){.data = pass,
                                     .below_offset = below_offset,
-                                    .limit_index = raft_group_durable_snapshot_index(p->group),
-                                    .kept_index = raft_group_kept_index(p->group),
+                                    .limit_index = raft_group_durable_snapshot_index(partition_group(p)),
+                                    .kept_index = raft_group_kept_index(partition_group(p)),
                                     .throttle = partition_throttle(p),
-                                    .merge_span_ms = merge_span_ms(&p->config)};
+                                    .merge_span_ms = merge_span_ms(partition_config(p))};
 }
 
 static void rewrite(struct pass *pass)
@@ -142,7 +142,7 @@ static void record_horizon(struct pass *pass)
     if (horizon > pass->progress.horizon_offset)
         pass->progress.horizon_offset = horizon;
     pass->phase = PASS_JOURNALING;
-    journal_wait(pass->partition->broker->options.journal, &pass->journal_wait,
+    journal_wait(partition_journal(pass->partition), &pass->journal_wait,
                  log_set_cleaning(log_of(pass), pass->progress), on_horizon_durable);
 }
 
@@ -212,8 +212,8 @@ static void on_admitted(struct throttle_req *permit)
     struct pass *pass = container_of(permit, struct pass, permit);
     if (fails(pass, 0))
         return;
-    int status = log_read(log_of(pass), &pass->read, pass->next_offset, pass->partition->high_watermark,
-                          scan_bytes(pass), on_read);
+    int status = log_read(log_of(pass), &pass->read, pass->next_offset,
+                          partition_high_watermark(pass->partition), scan_bytes(pass), on_read);
     if (status != 0)
         on_read(&pass->read, status == 1 ? 0 : status);
 }
@@ -265,12 +265,12 @@ static void add_abort(void *filter, const struct log_abort *abort)
 void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
                 void (*cb)(struct pass *pass, int status))
 {
-    struct env *env = p->broker->env;
-    struct log *log = raft_group_log(p->group);
+    struct env *env = partition_env(p);
+    struct log *log = raft_group_log(partition_group(p));
     *pass = (struct pass){.data = pass->data, .partition = p, .progress = log_cleaning(log), .cb = cb};
     partition_ref(p);
-    p->cleaner.pass = pass;
-    p->cleaner.abort_pass = abort_pass;
+    partition_modify_cleaner(p)->pass = pass;
+    partition_modify_cleaner(p)->abort_pass = abort_pass;
     if ((pass->reclaims = !compaction_is_due(p))) {
         filter_init(&pass->filter, &(struct filter_options){.map_limit_bytes = SMALL_MAP_BYTES});
         reclaim_start(pass);
@@ -278,11 +278,11 @@ void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
     }
     struct filter_options options = {
         .dirty_offset = pass->progress.cleaned_offset,
-        .target_offset = p->cleaner.state.target_offset,
+        .target_offset = partition_cleaner(p)->state.target_offset,
         .horizon_offset = local_horizon(p, &pass->progress),
         .map_limit_bytes = env_threshold(env, THRESHOLD_KEY_MAP, map_limit_bytes, SMALL_MAP_BYTES),
-        .compression = p->config.compression,
-        .compression_level = topic_config_compression_level(&p->config),
+        .compression = partition_config(p)->compression,
+        .compression_level = topic_config_compression_level(partition_config(p)),
         .aborted_supersede = env_sabotaged(env, SABOTAGE_ABORTED_SUPERSEDES),
     };
     env_random_bytes(env, options.secret, sizeof options.secret);
@@ -297,8 +297,8 @@ void pass_close(struct pass *pass)
     struct partition *p = pass->partition;
     throttle_release(partition_throttle(p), &pass->permit, 0);
     filter_close(&pass->filter);
-    p->cleaner.pass = NULL;
-    p->cleaner.abort_pass = NULL;
+    partition_modify_cleaner(p)->pass = NULL;
+    partition_modify_cleaner(p)->abort_pass = NULL;
     *pass = (struct pass){.data = pass->data};
     partition_unref(p);
 }

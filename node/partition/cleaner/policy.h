@@ -4,7 +4,7 @@
 #define PARTITION_CLEANER_POLICY_H
 
 #include "node/cluster/metadata/topic_config.h"
-#include "node/partition/cleaner/compaction.h"
+#include "node/partition/compaction.h"
 #include "node/partition/skips.h"
 #include "node/storage/log/log_cleaning.h"
 

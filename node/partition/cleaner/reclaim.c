@@ -1,6 +1,6 @@
 #include "node/partition/cleaner/reclaim.h"
 
-#include "node/partition/internal.h"
+#include "node/partition/cleaner_access.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -17,34 +17,34 @@ enum {
 
 bool reclaim_lacks_snapshot(const struct partition *p)
 {
-    const struct removals *r = &p->removals;
-    uint64_t index = raft_group_snapshot_index(p->group);
+    const struct removals *r = partition_removals(p);
+    uint64_t index = raft_group_snapshot_index(partition_group(p));
     return r->reclaimable.runs > 0 &&
            (index < r->reclaim_index ||
-            log_rewritable_offset(raft_group_log(p->group), index) < r->reclaim_offset);
+            log_rewritable_offset(raft_group_log(partition_group(p)), index) < r->reclaim_offset);
 }
 
 /* A pass copies the records that remain, so it waits until at least as many have been removed. */
 static bool is_mostly_removed(const struct partition *p)
 {
-    uint64_t kept = (uint64_t)partition_count_offsets(p, 0, p->high_watermark) -
-                    partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
-    uint64_t size = log_size_bytes(raft_group_log(p->group));
-    return p->removals.state.unreclaimed >= kept &&
-           (size >= LOG_BYTES_MIN || size >= p->config.segment_bytes);
+    uint64_t kept = (uint64_t)partition_count_offsets(p, 0, partition_high_watermark(p)) -
+                    partition_count_removed(p, REMOVALS_COMMITTED, 0, partition_high_watermark(p));
+    uint64_t size = log_size_bytes(raft_group_log(partition_group(p)));
+    return partition_removals(p)->state.unreclaimed >= kept &&
+           (size >= LOG_BYTES_MIN || size >= partition_config(p)->segment_bytes);
 }
 
 bool reclaim_is_wanted(const struct partition *p)
 {
-    const struct removals *r = &p->removals;
+    const struct removals *r = partition_removals(p);
     /* A further command would make the replicas wait for its snapshot too. */
-    if (raft_group_durable_snapshot_index(p->group) < r->reclaim_index)
+    if (raft_group_durable_snapshot_index(partition_group(p)) < r->reclaim_index)
         return false;
     if (r->state.erased.runs > 0)
         return true;
-    if (p->cleaner.pass != NULL)
+    if (partition_cleaner(p)->pass != NULL)
         return false;
-    const uint64_t elapsed_ms = (env_now_ns(p->broker->env) - r->reclaim_ns) / NS_PER_MS;
+    const uint64_t elapsed_ms = (env_now_ns(partition_env(p)) - r->reclaim_ns) / NS_PER_MS;
     if (r->state.unreclaimed == 0)
         return r->state.removed.runs > 0 && elapsed_ms >= IDLE_INTERVAL_MS;
     return elapsed_ms >= INTERVAL_MAX_MS || is_mostly_removed(p);
@@ -57,12 +57,12 @@ bool reclaim_is_wanted(const struct partition *p)
  */
 static int64_t evicted_erasures_end(const struct partition *p)
 {
-    const struct log *log = raft_group_log(p->group);
+    const struct log *log = raft_group_log(partition_group(p));
     int64_t end = 0;
     size_t count;
     struct log_segment_summary *segments = log_summarize(log, &count);
     for (size_t i = 0; i < count && segments[i].end_offset <= log_start_offset(log) &&
-                       segments[i].base_offset < p->removals.state.erased_end;
+                       segments[i].base_offset < partition_removals(p)->state.erased_end;
          i++)
         end = segments[i].end_offset;
     free(segments);
@@ -71,17 +71,18 @@ static int64_t evicted_erasures_end(const struct partition *p)
 
 static int64_t below_offset(const struct partition *p)
 {
-    int64_t end = remote_log_is_empty(&p->tiering.log) ? p->high_watermark : evicted_erasures_end(p);
-    return min_i64(
-        end, log_rewritable_offset(raft_group_log(p->group), raft_group_durable_snapshot_index(p->group)));
+    int64_t end = partition_has_remote_log(p) ? evicted_erasures_end(p) : partition_high_watermark(p);
+    return min_i64(end, log_rewritable_offset(raft_group_log(partition_group(p)),
+                                              raft_group_durable_snapshot_index(partition_group(p))));
 }
 
 /* The snapshot must have the removals. A backup could otherwise lack both a record and its removal. */
 bool reclaim_is_due(const struct partition *p)
 {
-    const struct removals *r = &p->removals;
-    if (r->reclaimable.runs == 0 || !partition_is_running(p) || raft_group_failure(p->group, NULL) != 0 ||
-        raft_group_catching_up(p->group) || raft_group_durable_snapshot_index(p->group) < r->reclaim_index)
+    const struct removals *r = partition_removals(p);
+    if (r->reclaimable.runs == 0 || !partition_is_open(p) ||
+        raft_group_failure(partition_group(p), NULL) != 0 || raft_group_catching_up(partition_group(p)) ||
+        raft_group_durable_snapshot_index(partition_group(p)) < r->reclaim_index)
         return false;
     return offset_set_from(&r->reclaimable, 0).first < below_offset(p);
 }
@@ -105,7 +106,8 @@ static bool is_worth_rewriting(const struct pass *pass, int64_t first, int64_t e
 {
     const struct partition *p = pass->partition;
     const uint64_t removed = offset_set_count(&pass->removed, first, end);
-    const uint64_t fresh = removed - min_u64(removed, offset_set_count(&p->removals.freed, first, end));
+    const uint64_t fresh =
+        removed - min_u64(removed, offset_set_count(&partition_removals(p)->freed, first, end));
     if (offset_set_count(&pass->erased, first, end) > 0 || (fresh > 0 && first < pass->thorough_end))
         return true;
     /* Retention deletes the segments at the start of the log without reading them. */
@@ -125,9 +127,10 @@ static bool is_unaffected(void *data, int64_t first, int64_t end)
 /* Segments only merge, so the counts of their parts add up. */
 static void note_freed(const struct pass *pass)
 {
-    struct offset_set *freed = &pass->partition->removals.freed;
+    struct offset_set *freed = &partition_modify_removals(pass->partition)->freed;
     size_t count;
-    struct log_segment_summary *segments = log_summarize(raft_group_log(pass->partition->group), &count);
+    struct log_segment_summary *segments =
+        log_summarize(raft_group_log(partition_group(pass->partition)), &count);
     for (size_t i = 0; i < count && segments[i].end_offset <= pass->rewrite.below_offset; i++) {
         const int64_t first = segments[i].base_offset, end = segments[i].end_offset;
         const uint64_t removed = offset_set_count(&pass->removed, first, end);
@@ -143,9 +146,10 @@ static void note_freed(const struct pass *pass)
  * except below the start of the log. */
 static void return_rest(struct pass *pass, int64_t offset)
 {
-    struct removals *r = &pass->partition->removals;
+    struct removals *r = partition_modify_removals(pass->partition);
     if (r->reclaimable.runs > 0)
-        offset_set_remove(&pass->removed, min_i64(pass->partition->start_offset, r->state.erased_end),
+        offset_set_remove(&pass->removed,
+                          min_i64(partition_logged_start_offset(pass->partition), r->state.erased_end),
                           INT64_MAX);
     if (offset < offset_set_end(&pass->removed)) {
         offset_set_remove(&pass->removed, 0, offset);
@@ -165,24 +169,24 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     struct partition *p = pass->partition;
     if (status == 0)
         status = pass->is_canceled ? ERR_CANCELED : pass->filter.status;
-    if (status == 0 && partition_is_running(p))
+    if (status == 0 && partition_is_open(p))
         note_freed(pass);
     return_rest(pass, status == 0 ? req->below_offset : 0);
-    if (req->written_bytes > 0 && p->extension != NULL)
-        p->extension->compacted(p->extension_state);
+    if (req->written_bytes > 0)
+        partition_note_compacted(p);
     pass->cb(pass, status);
 }
 
 void reclaim_start(struct pass *pass)
 {
     struct partition *p = pass->partition;
-    offset_set_move(&pass->removed, &p->removals.reclaimable);
-    offset_set_move(&pass->erased, &p->removals.erasable);
-    pass->thorough_end = p->removals.thorough_end;
-    p->removals.thorough_end = 0;
+    offset_set_move(&pass->removed, &partition_modify_removals(p)->reclaimable);
+    offset_set_move(&pass->erased, &partition_modify_removals(p)->erasable);
+    pass->thorough_end = partition_removals(p)->thorough_end;
+    partition_modify_removals(p)->thorough_end = 0;
     pass->rewrite = pass_rewrite_request(pass, below_offset(p));
     pass->rewrite.filter = judge;
     pass->rewrite.is_unaffected = is_unaffected;
     pass->phase = PASS_REWRITING;
-    log_rewrite(raft_group_log(p->group), &pass->rewrite, on_rewritten);
+    log_rewrite(raft_group_log(partition_group(p)), &pass->rewrite, on_rewritten);
 }

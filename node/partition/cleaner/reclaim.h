@@ -1,4 +1,4 @@
-/* Frees the disk space of removed records (removal/removal.h). The leader proposes a RECLAIM command, which
+/* Frees the disk space of removed records (removal.h). The leader proposes a RECLAIM command, which
  * seals the active segment and forces a snapshot. Each replica then rewrites the segments that have an erased
  * record or many removed ones. This header is private to the cleaner. */
 #ifndef PARTITION_CLEANER_RECLAIM_H

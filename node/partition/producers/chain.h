@@ -7,12 +7,12 @@
  * replaces it, is that of the previous record, or -1. Only nodes append such batches.
  *
  * The producer id is a hash of the name, and too short to exclude a collision. A state entry ahead of a
- * producer's first batch therefore records the chain's *owner* (produce_req.h): a second hash, for which the
+ * producer's first batch therefore records the chain's *owner* (batch_origin.h): a second hash, for which the
  * leader accepts no other, and a ticket, which distinguishes the producers that have used the name. */
 #ifndef PARTITION_PRODUCERS_CHAIN_H
 #define PARTITION_PRODUCERS_CHAIN_H
 
-#include "node/partition/produce_req.h"
+#include "node/partition/producers/batch_origin.h"
 #include "proto/batch.h"
 #include "proto/bytes.h"
 #include <inttypes.h>

@@ -22,7 +22,7 @@
 #define PARTITION_PRODUCERS_PRODUCER_STATE_H
 
 #include "node/base/list.h"
-#include "node/partition/produce_req.h"
+#include "node/partition/producers/batch_origin.h"
 #include "proto/marker.h"
 #include <stdbool.h>
 #include <stddef.h>

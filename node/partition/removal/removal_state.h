@@ -4,7 +4,14 @@
 #define PARTITION_REMOVAL_REMOVAL_STATE_H
 
 #include "node/partition/removal/offset_set.h"
-#include "node/partition/removal/removal.h"
+#include "proto/bytes.h"
+
+/* A value that the leader stores with its removals, such as the offset up to which it has enforced limits. */
+enum { REMOVAL_MARK_MAX = 64 };
+struct removal_mark {
+    size_t size; /* 0 if none was ever set. */
+    unsigned char bytes[REMOVAL_MARK_MAX];
+};
 
 /* A zeroed state belongs to a partition without removals. */
 struct removal_state {

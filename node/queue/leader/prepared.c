@@ -9,7 +9,7 @@
 
 enum {
     ONE_ENTRY_MESSAGES_MAX = 8192, /* Their operations fit between two checkpoints of the plan. */
-    MARKER_DELAY_MS = 60000,       /* As in node/partition/transactions/orphans.c. */
+    MARKER_DELAY_MS = 60000,       /* As in node/partition/orphans.c. */
 };
 
 /* Returns the first prepared range from `offset` on, or NULL. They are last in the order by time. */
@@ -152,7 +152,7 @@ void prepared_decide(struct served_queue *q, const struct marker *marker)
     }
 }
 
-/* The rule and the wait are those of node/partition/transactions/orphans.c. An earlier release would repeat
+/* The rule and the wait are those of node/partition/orphans.c. An earlier release would repeat
  * the messages of a commit whose coordinator is only unavailable, because its sends can still commit. */
 void prepared_release_orphans(struct served_queue *q)
 {

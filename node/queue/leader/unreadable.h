@@ -1,4 +1,4 @@
-/* Lets a queue's other messages pass those that no replica can read (partition/holes/lost_offsets.h). These
+/* Lets a queue's other messages pass those that no replica can read (partition/lost_offsets.h). These
  * stay in the queue as delayed messages, and use up no attempt, until their records heal or are given up.
  * Where the queue cannot pass them, the clients that wait for it get ERR_CORRUPT. */
 #ifndef QUEUE_LEADER_UNREADABLE_H

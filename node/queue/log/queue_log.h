@@ -14,8 +14,8 @@
 
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/env.h"
-#include "node/partition/holes/lost_offsets.h"
 #include "node/partition/kept_entries.h"
+#include "node/partition/lost_offsets.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/skips.h"
 #include "node/storage/segment/fragment.h"

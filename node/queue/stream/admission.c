@@ -5,7 +5,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/env/sabotage.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "node/env/work/pace.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "node/queue/records/log_scan.h"
 #include "node/queue/stream/catalog.h"
 #include "node/queue/stream/screen.h"

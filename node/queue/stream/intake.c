@@ -3,7 +3,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/env/thresholds.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"

@@ -5,7 +5,7 @@
 
 #include "node/base/assert.h"
 #include "node/env/thresholds.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

@@ -1,6 +1,6 @@
 /* Presents __consumer_offsets to Kafka clients in Kafka's format. */
 #include "node/coordinator/coordinator.h"
-#include "node/coordinator/offsets/kafka_format.h"
+#include "node/coordinator/kafka_format.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"

@@ -10,7 +10,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/turn_queue.h"
 #include "node/partition/skips.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/rpc/access_order.h"
 #include "node/service/data/fetch_op.h"

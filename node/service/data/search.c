@@ -3,7 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/decode_pool.h"
 #include "node/partition/skips.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"

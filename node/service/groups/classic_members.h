@@ -6,7 +6,7 @@
 #ifndef SERVICE_GROUPS_CLASSIC_MEMBERS_H
 #define SERVICE_GROUPS_CLASSIC_MEMBERS_H
 
-#include "node/coordinator/classic/classic_messages.h"
+#include "node/coordinator/group/classic_messages.h"
 #include "node/service/groups/groups.h"
 
 struct classic_join_req {

@@ -1,7 +1,7 @@
 /* Commits, fetches and deletes the offsets of consumer groups. The requests to lower layers are allocated
  * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/service/groups/committed.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/share_groups.h"
 #include "node/service/groups/share_offsets.h"

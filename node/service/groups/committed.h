@@ -2,8 +2,8 @@
 #ifndef SERVICE_GROUPS_COMMITTED_H
 #define SERVICE_GROUPS_COMMITTED_H
 
+#include "node/coordinator/group/partition_set.h"
 #include "node/coordinator/offsets/offset_commit.h"
-#include "node/coordinator/partition_set.h"
 #include "node/partition/transactions/claim.h"
 #include "node/service/groups/classic_members.h"
 

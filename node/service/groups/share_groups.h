@@ -5,7 +5,7 @@
 #ifndef SERVICE_GROUPS_SHARE_GROUPS_H
 #define SERVICE_GROUPS_SHARE_GROUPS_H
 
-#include "node/coordinator/partition_set.h"
+#include "node/coordinator/group/partition_set.h"
 #include "node/service/groups/groups.h"
 #include "node/service/queues/definitions/definitions.h"
 

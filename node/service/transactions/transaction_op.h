@@ -2,7 +2,7 @@
 #ifndef SERVICE_TRANSACTIONS_TRANSACTION_OP_H
 #define SERVICE_TRANSACTIONS_TRANSACTION_OP_H
 
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/service/router.h"
 #include "node/service/transactions/transactions.h"
 #include "node/transaction/coordinator.h"

@@ -1,7 +1,7 @@
 /* Computes checksums that do not depend on the layout of a compacted log; see compacted_logs.h. */
 #include "tests/sim/checkers/compacted_logs.h"
 #include "node/partition/internal.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/crc32c.h"
 

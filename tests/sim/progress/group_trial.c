@@ -1,7 +1,7 @@
 /* Runs and checks a trial of consumer groups; see group_trial.h. */
 #include "tests/sim/progress/group_trial.h"
 #include "node/base/assert.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

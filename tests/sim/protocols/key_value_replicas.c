@@ -1,5 +1,5 @@
 #include "tests/sim/protocols/key_value_replicas.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* Tests the consumer lag metrics that group coordinators export for local and remote partitions, and
  * that the alerts, the history and the traces cover every kind of group. */
 #include "node/app/node_internal.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/consumer_lag.h"

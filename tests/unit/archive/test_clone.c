@@ -8,7 +8,7 @@
 #include "node/env/thresholds.h"
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "node/partition/skips.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/backup/clone.h"

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "node/storage/throttle.h"
 
 enum { ORDERS_GROUP = 10, OFFSETS_GROUP = 11, RECORDS_PER_BATCH = 10, WAIT_S = 20 };

@@ -1,7 +1,7 @@
 /* Tests the native group table with valid and corrupt records and snapshots. */
 #include "node/base/prng.h"
+#include "node/coordinator/group/records.h"
 #include "node/coordinator/native/group_table.h"
-#include "node/coordinator/records.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 

@@ -2,7 +2,7 @@
  * produced batch and applies it to the state machine. */
 #include "node/base/prng.h"
 #include "node/coordinator/coordinator.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "node/partition/trim_delay.h"
 #include "proto/marker.h"
 #include "tests/unit/seed.h"

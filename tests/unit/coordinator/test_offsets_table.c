@@ -6,7 +6,7 @@
 #include <cmocka.h>
 // clang-format on
 #include "node/base/prng.h"
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "node/coordinator/offsets/offsets_table.h"
 #include "node/security/user_tag.h"
 #include "tests/unit/seed.h"

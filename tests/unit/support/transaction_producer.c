@@ -3,7 +3,7 @@
 
 #include "node/app/node_internal.h"
 #include "node/partition/extension.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/service/data/produce.h"
 #include "node/storage/log/log_aborts.h"
 #include "node/transaction/runtime.h"

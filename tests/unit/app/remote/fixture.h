@@ -6,7 +6,7 @@
 #include "node/app/node_internal.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/support/local_nodes.h"

@@ -3,7 +3,7 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/catalog/catalog.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/partition/holes/lost_offsets.h"
+#include "node/partition/lost_offsets.h"
 #include "tests/unit/app/remote/readers.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/kafka_client.h"

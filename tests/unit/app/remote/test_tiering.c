@@ -2,7 +2,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/env/env_ops.h"
-#include "node/partition/tiering/work.h"
+#include "node/partition/tiering_work.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/remote/fixture.h"

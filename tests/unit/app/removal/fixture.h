@@ -5,7 +5,7 @@
 #include "node/app/node_internal.h"
 #include "node/partition/extension.h"
 #include "node/partition/internal.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>

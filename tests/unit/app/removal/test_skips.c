@@ -2,7 +2,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/loss.h"
-#include "node/coordinator/offsets/kafka_format.h"
+#include "node/coordinator/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/kafka/consumer_protocol.h"

@@ -3,7 +3,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
 #include "node/partition/partition.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "tests/unit/seed.h"
 
 struct sim_bucket *store;

@@ -1,6 +1,6 @@
 /* Tests how remote records are encrypted with a new key. The argument --long selects the slower cases. */
 #include "node/env/env_ops.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "tests/unit/archive/remote/fixture.h"
 
 #define OLD_KEY "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"

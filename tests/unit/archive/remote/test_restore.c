@@ -1,7 +1,7 @@
 /* Tests what restores and standbys do with remote records. The argument --long selects the slower cases. */
 #include "node/archive/backup/backup.h"
 #include "node/partition/partition.h"
-#include "node/partition/tiering/tiering.h"
+#include "node/partition/tiering.h"
 #include "tests/unit/archive/remote/fixture.h"
 
 #define OWN_ARCHIVE "file:///own"

@@ -1,7 +1,7 @@
 /* Tests what readers of both protocols see of transactions. The test plays the coordinator: it confirms every
  * claim, and writes the markers itself. The clock is simulated. */
 #include "node/app/node_internal.h"
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Tests groups that change between the classic protocol and KIP-848 while they have members, and the records
  * that Kafka clients read from __consumer_offsets. Sets of partitions of "orders" are bit masks. */
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "proto/batch.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/kafka/errors.h"

@@ -1,6 +1,6 @@
 /* Tests that the CPU time of a Kafka request with a long list is dominated by parsing, however many topics,
  * groups or offsets the node has. */
-#include "node/coordinator/offsets/offsets.h"
+#include "node/coordinator/offsets.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>

@@ -5,7 +5,7 @@
 
 #include "node/app/node_internal.h"
 #include "node/cluster/routing_lease.h"
-#include "node/partition/removal/removal.h"
+#include "node/partition/removal.h"
 #include "node/service/queues/consume/leases.h"
 #include <setjmp.h>
 #include <stdarg.h>

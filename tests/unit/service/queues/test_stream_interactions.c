@@ -1,6 +1,6 @@
 /* Tests where the index by subject meets transactions, dead letters, consumers and failing disks, on three
  * simulated nodes. Set SEED to vary the run. */
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/transactions.h"
 #include "node/queue/stream/index_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"

@@ -1,5 +1,5 @@
 /* Tests the search for the transactions that are open at a hole, on a simulated disk. */
-#include "node/partition/holes/marker_scan.h"
+#include "node/partition/transactions/marker_scan.h"
 #include "node/storage/format.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
