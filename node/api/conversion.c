@@ -1,8 +1,8 @@
 /* Implements conversion.h. */
 #include "node/api/conversion.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/costly_job.h"
-#include "node/env/work/pace.h"
+#include "node/env/costly_job.h"
+#include "node/env/pace.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
 #define API_CONVERSION_H
 
 #include "node/env/env.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include <jansson.h>
 
 /* Costs as in pace.h. A conversion up to the first one runs on the loop while its iteration has time. */

@@ -1,5 +1,5 @@
 #include "node/app/adoption.h"
-#include "node/app/modules/module.h"
+#include "node/app/module.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>

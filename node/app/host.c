@@ -10,7 +10,7 @@
 #include "node/app/host.h"
 #include "node/app/host_shared.h"
 #include "node/app/listeners.h"
-#include "node/app/modules/module.h"
+#include "node/app/module.h"
 #include "node/config/cores.h"
 #include "node/rpc/siblings.h"
 #include "node/storage/core_dirs.h"

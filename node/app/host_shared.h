@@ -1,9 +1,9 @@
-/* Creates and destroys the objects that the cores of a host share (env/cores/host_shared.h). */
+/* Creates and destroys the objects that the cores of a host share (env/host_shared.h). */
 #ifndef APP_HOST_SHARED_H
 #define APP_HOST_SHARED_H
 
 #include "node/config/config.h"
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/env/env.h"
 
 /* `env` is that of core 0, and `config` is that of the whole host. The data directory may not exist yet. */

@@ -4,7 +4,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/cores.h"
 #include "node/config/security_rules.h"
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/frontend/common/ports/spread.h"
 #include "node/session/pools.h"
 #include "proto/error.h"

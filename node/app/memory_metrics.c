@@ -1,7 +1,7 @@
 /* Collects the gauges that the modules keep of their own memory into one family, beside their limits. */
 #include "node/app/memory_metrics.h"
 #include "node/config/memory_budget.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

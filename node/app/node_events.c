@@ -1,7 +1,7 @@
 /* Passes each event of a lower layer to the modules that react to it. */
 #include "node/app/node_events.h"
 #include "node/app/adoption.h"
-#include "node/app/modules/module.h"
+#include "node/app/module.h"
 #include "node/app/node_internal.h"
 #include "node/consensus/recovery/set_aside.h"
 #include "node/partition/partition.h"

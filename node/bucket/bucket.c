@@ -6,7 +6,7 @@
 #include "node/bucket/envelope.h"
 #include "node/bucket/probe.h"
 #include "node/bucket/store.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "proto/crc32c.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"

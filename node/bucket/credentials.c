@@ -2,8 +2,8 @@
  */
 #include "node/bucket/aws.h"
 #include "node/bucket/credentials.h"
-#include "node/env/http/http_client.h"
-#include "node/env/work/compute.h"
+#include "node/env/http_client.h"
+#include "node/env/compute.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <ctype.h>

@@ -6,7 +6,7 @@
 #include "node/bucket/aws.h"
 #include "node/bucket/credentials.h"
 #include "node/bucket/s3_location.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

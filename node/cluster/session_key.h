@@ -2,7 +2,7 @@
 #ifndef CLUSTER_SESSION_KEY_H
 #define CLUSTER_SESSION_KEY_H
 
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 
 struct cluster;
 

@@ -5,12 +5,12 @@
 #include "node/env/corruption.h"
 #include "node/env/env_ops.h"
 #include "node/env/half_close.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/shared_dir.h"
-#include "node/env/work/compute.h"
-#include "node/env/work/flush_task.h"
+#include "node/env/compute.h"
+#include "node/env/flush_task.h"
 #include "proto/util/memory.h"
 #include <stdatomic.h>
 #include <string.h>

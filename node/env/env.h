@@ -257,9 +257,6 @@ void env_stream_close(struct env_stream *stream, void (*cb)(void *data), void *d
 
 /* ---- event loop ---- */
 
-/* Creates the production environment with its own libuv loop. If `seed` is 0, the system supplies a random
- * seed. */
-struct env *env_uv_create(uint64_t seed);
 /* Runs the loop until env_stop is called or no events can occur any more. */
 void env_run(struct env *env);
 /* Runs one loop iteration, which blocks for events only if `wait` is true. For tests and for work outside

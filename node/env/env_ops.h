@@ -4,15 +4,15 @@
 #ifndef ENV_ENV_OPS_H
 #define ENV_ENV_OPS_H
 
-#include "node/env/cores/socket.h"
+#include "node/env/socket.h"
 #include "node/env/env.h"
 #include "node/env/inodes.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/costly_job.h"
-#include "node/env/work/decode_pool.h"
-#include "node/env/work/pace.h"
-#include "node/env/work/read_permits.h"
+#include "node/env/costly_job.h"
+#include "node/env/decode_pool.h"
+#include "node/env/pace.h"
+#include "node/env/read_permits.h"
 #include "proto/util/timer_heap.h"
 
 struct env_ops {

@@ -13,7 +13,7 @@
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>

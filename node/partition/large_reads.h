@@ -19,7 +19,7 @@ struct large_reads {
     struct env_timer poll;
 };
 
-/* Returns NULL if the reads of `owner` (env/work/turn_queue.h) already take the capacity of output_bytes. */
+/* Returns NULL if the reads of `owner` (env/turn_queue.h) already take the capacity of output_bytes. */
 struct large_read *large_read_begin(struct large_reads *all, struct env *env, uint32_t owner, size_t bytes);
 /* Ends the caller's use of `read`. `result` may be NULL. */
 void large_read_end(struct large_read *read, struct buf *result);

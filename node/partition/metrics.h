@@ -3,7 +3,7 @@
 #define PARTITION_METRICS_H
 
 #include "node/base/metrics.h"
-#include "node/env/work/loop_lag.h"
+#include "node/env/loop_lag.h"
 
 struct partition;
 struct broker;

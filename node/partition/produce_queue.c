@@ -2,7 +2,7 @@
 #include "node/partition/internal.h"
 
 #include "node/env/thresholds.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -46,7 +46,7 @@ struct produce_req {
     const char *user; /* NULL, or the user whose shares the producer uses. Valid until the callback. */
     struct chain_owner chain_owner;
     bool is_copy;   /* The batch belongs to a migration (proto/kafka/migration.h). */
-    uint32_t owner; /* For fair turns on the workers (env/work/decode_pool.h), or 0. */
+    uint32_t owner; /* For fair turns on the workers (env/decode_pool.h), or 0. */
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of
      * a batch that the partition already has. */
     struct record_check *check;

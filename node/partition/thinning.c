@@ -1,9 +1,9 @@
 /* Keeps removed records out of a fetch. The result looks like that of a compacted log. */
 #include "node/base/buf_take.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/decode_pool.h"
-#include "node/partition/internal.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/removal/thinner.h"
+#include "node/partition/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  * canceled, so a canceled upload loses its owner and ends at the next callback. */
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/tiering_work.h"
 #include "node/remote/chunk.h"
 #include "node/storage/log/log_cleaning.h"

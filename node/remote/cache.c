@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
 #include "node/bucket/envelope.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/remote/internal.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"

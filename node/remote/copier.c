@@ -5,7 +5,7 @@
  *
  * If the target has the only copy, a spare is written and read back before it, and deleted afterwards. */
 #include "node/remote/copier.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/remote/spare.h"
 #include "proto/error.h"
 #include "proto/util/backoff.h"

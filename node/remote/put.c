@@ -3,7 +3,7 @@
  * retries do not fill the disk beneath the mount point. */
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/remote/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

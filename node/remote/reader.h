@@ -24,7 +24,7 @@ struct remote_query {
 
 struct remote_req {
     void *data;
-    uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
+    uint32_t owner; /* Set by the caller: the owner of any decompression (env/turn_queue.h). */
     /* The results. Each function names those that it sets. They are valid during the callback. */
     bool is_found;
     struct remote_part part;

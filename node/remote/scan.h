@@ -4,7 +4,7 @@
 #ifndef REMOTE_SCAN_H
 #define REMOTE_SCAN_H
 
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "proto/batch.h"
 
 struct remote_scan {

@@ -2,7 +2,7 @@
  * and a deferred task passes everything to the socket in one write at the end of the loop iteration. */
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/flush_task.h"
+#include "node/env/flush_task.h"
 #include "node/rpc/cluster_level.h"
 #include "node/rpc/internal.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Encodes audit events and appends them to a file. The worker opens the file for each batch, so an external
  * tool may also rename or truncate it. */
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/security/audit.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

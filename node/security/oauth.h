@@ -10,7 +10,7 @@
 #include "node/base/metrics.h"
 #include "node/config/config.h"
 #include "node/env/env.h"
-#include "node/security/browser/oidc.h"
+#include "node/security/oidc.h"
 #include "node/security/jwt.h"
 
 /* Limits a token from a client. An ID token comes from the provider, and may list many groups. */

@@ -6,7 +6,7 @@
 #include "node/security/sasl.h"
 #include "proto/bytes.h"
 
-enum { SCRAM_ITERATION_COST = 600 }; /* As in env/work/pace.h. */
+enum { SCRAM_ITERATION_COST = 600 }; /* As in env/pace.h. */
 
 enum { SCRAM_SERVER_NONCE_SIZE = 24 }; /* Random bytes that the server contributes to an exchange. */
 

@@ -7,7 +7,7 @@
 #define SESSION_HOST_LIMITS_H
 
 #include "node/config/config.h"
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/security/fair_pool.h"
 #include "node/session/sessions.h"
 

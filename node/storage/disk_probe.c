@@ -1,5 +1,5 @@
 /* Times the probe on its worker thread, so that a busy event loop does not count as disk latency. */
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/storage/disk_probe.h"
 #include "node/storage/format.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Measures the free disk space, and allocates and releases the reserve file. */
 #include "node/storage/disk_reserve.h"
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "node/storage/disk_state.h"
 #include "node/storage/format.h"
 #include "proto/error.h"

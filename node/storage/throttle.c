@@ -1,7 +1,7 @@
 /* Implements the rate limit for background I/O. */
 #include "node/storage/throttle.h"
 #include "node/base/assert.h"
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"

@@ -3,6 +3,7 @@
  *
  *     bench_consensus [seconds per measurement, default 2] */
 #include "helper_cluster.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

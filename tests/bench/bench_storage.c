@@ -8,6 +8,7 @@
  *
  *     bench_storage [seconds per measurement, default 2] [directory, default $TMPDIR or /tmp] */
 #include "node/base/assert.h"
+#include "node/env/linux/production.h"
 #include "node/storage/log/log.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"

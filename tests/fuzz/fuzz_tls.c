@@ -9,6 +9,7 @@
  * The victim must deliver only what the other side sent, and a TLS error must have a reason. */
 #include "node/base/assert.h"
 #include "node/env/env_ops.h"
+#include "node/env/linux/production.h"
 #include "proto/bytes.h"
 #include "proto/util/memory.h"
 #include "tests/unit/support/certificates.h"

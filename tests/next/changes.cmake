@@ -50,7 +50,7 @@ insert(node/storage/identity.c ", id->directory_id[^\n]*\n" [[
 insert(node/app/node_internal.h "\nstruct node {[^}]*" [[
     struct next *next;
 ]])
-insert(node/app/modules/module.h "extern const struct module_table " "next_modules, ")
+insert(node/app/module.h "extern const struct module_table " "next_modules, ")
 insert(node/app/node.c "&replication_modules," " &next_modules,")
 insert(node/monitor/metrics/metric_rules.c "{\"feature_level\", RULE_FIRST},\n" [[
     {"next_marks", RULE_FIRST},

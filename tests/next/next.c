@@ -1,6 +1,6 @@
 /* Uses the command and the frame of the next feature level; see next.h. */
 #include "tests/next/next.h"
-#include "node/app/modules/module.h"
+#include "node/app/module.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/env/thresholds.h"
 #include "proto/util/memory.h"

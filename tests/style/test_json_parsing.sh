@@ -16,7 +16,7 @@ allowed=(
     'api/(call|definitions/(execute|file_write|plan_prune|plan_rules|rabbitmq/format_write))' 'monitor/events'
     'frontend/(common/api/api|http/registry/confluent|management/management|sqs/call/permissions)'
     'frontend/nats/jetstream/(consumers/config|consumers/config_check|streams/config)'
-    'bucket/credentials' 'security/browser/oidc' # The operator has chosen the server.
+    'bucket/credentials' 'security/oidc' # The operator has chosen the server.
 )
 found=$(grep -RnE '\bjson_load\w*\(' --include='*.[ch]' node | grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
 [ -z "$found" ] || { printf 'use json_text_load_small, or charge json_text_memory and list the file here:\n%s\n' "$found" >&2; exit 1; }

@@ -1,6 +1,7 @@
 /* The commands `flotilla log dump` and `verify`, which read a node's files offline. */
 #include "client/cli/base/cli.h"
 #include "client/cli/util/record_json.h"
+#include "node/env/linux/production.h"
 
 #include "node/storage/inspect/inspect.h"
 #include "proto/marker.h"

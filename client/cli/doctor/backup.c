@@ -1,6 +1,7 @@
 /* Checks the settings of the backup by opening its bucket as the node does. */
 #include "client/cli/doctor/doctor.h"
 #include "node/archive/remote/location.h"
+#include "node/env/linux/production.h"
 
 #include <errno.h>
 #include <string.h>

@@ -2,6 +2,7 @@
 #include "client/cli/bench/disk.h"
 #include "client/cli/doctor/doctor.h"
 #include "node/config/identify.h"
+#include "node/env/linux/production.h"
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
 

@@ -1,10 +1,11 @@
 /* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
+#include "node/env/linux/production.h"
 
 #include "node/config/cores.h"
 #include "node/config/identify.h"
-#include "node/env/env_posix.h"
-#include "node/env/env_uv.h"
+#include "node/env/linux/env_posix.h"
+#include "node/env/linux/env_uv.h"
 #include "node/storage/address_book.h"
 #include "proto/node_id.h"
 #include <arpa/inet.h>

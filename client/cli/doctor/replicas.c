@@ -1,5 +1,6 @@
 /* Finds the files that recovery has set aside. It reads the data directory, so the node need not run. */
 #include "client/cli/doctor/doctor.h"
+#include "node/env/linux/production.h"
 
 #include "client/cli/base/cli.h"
 #include "node/storage/core_dirs.h"

@@ -1,6 +1,7 @@
 /* Checks the certificates, keys and secrets by loading them as the node does. */
 #include "client/cli/doctor/doctor.h"
 #include "node/config/identify.h"
+#include "node/env/linux/production.h"
 #include "node/security/keyring.h"
 
 #include <unistd.h>

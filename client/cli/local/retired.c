@@ -1,6 +1,7 @@
 /* Finds the nodes that have left a local cluster. A node that was removed while it was down does not know
  * that, and the cluster may be stopped, so the source is the address books in all data directories. */
 #include "client/cli/local/local_internal.h"
+#include "node/env/linux/production.h"
 
 #include "node/storage/address_book.h"
 

@@ -8,8 +8,8 @@
 
 #include "node/api/call.h"
 #include "node/api/definitions/plan.h"
-#include "node/env/work/costly_job.h"
-#include "node/env/work/pace.h"
+#include "node/env/costly_job.h"
+#include "node/env/pace.h"
 #include "node/service/admin/admin.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/pools.h"

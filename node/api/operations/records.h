@@ -3,7 +3,7 @@
 #define API_OPERATIONS_RECORDS_H
 
 #include "node/api/values.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/service/data/fetch.h"
 
 /* The caller sets `partitions`, `partition_count`, `max_bytes` and `max_wait_ms` of `fetch`, and the next two

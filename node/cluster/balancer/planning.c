@@ -1,6 +1,6 @@
 /* Describes the cluster for the planner, and runs the planner on a worker thread. */
 #include "node/cluster/balancer/driver.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include <stdlib.h>
 #include <string.h>
 

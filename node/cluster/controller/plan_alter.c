@@ -1,7 +1,7 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/queues/state_memory.h"
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <inttypes.h>

@@ -3,7 +3,7 @@
 #ifndef ENV_HTTP_CURL_CLIENT_H
 #define ENV_HTTP_CURL_CLIENT_H
 
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 
 /* A trusted client implements env_trusted_http_send, and any other env_http_send. */
 struct http_client *curl_client_create(struct env *env, bool is_trusted);

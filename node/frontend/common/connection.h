@@ -20,7 +20,7 @@
 #ifndef FRONTEND_COMMON_CONNECTION_H
 #define FRONTEND_COMMON_CONNECTION_H
 
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/frontend/common/server.h"
 #include "node/service/admin/clients.h"
 #include "node/service/name_gate.h"

@@ -1,7 +1,7 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /stopz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
 #include "node/config/config.h"
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/frontend/common/ports/spread.h"
 #include "node/frontend/http/auth.h"
 #include "node/frontend/http/registry/confluent.h"

@@ -3,7 +3,7 @@
 #include "node/api/problem.h"
 #include "node/api/values.h"
 #include "node/base/assert.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/frontend/management/routes.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/session/pools.h"

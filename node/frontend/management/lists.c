@@ -3,7 +3,7 @@
  *   filter --> sort and page --> measure --> describe --> columns     if the order is that of the names
  *   filter --> measure --> describe --> sort and page --> columns     otherwise */
 #include "node/api/conversion.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/frontend/management/routes.h"
 #include "proto/queue/pattern.h"
 #include "proto/util/memory.h"

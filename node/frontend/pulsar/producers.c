@@ -3,7 +3,7 @@
 #include "node/base/hash.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/frontend/common/request.h"
 #include "node/frontend/pulsar/call.h"
 #include "node/service/discovery/topic_watch.h"

@@ -1,7 +1,7 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
 #include "node/env/limit_usage.h"
-#include "node/env/work/costly_job.h"
+#include "node/env/costly_job.h"
 #include "node/frontend/sqs/call/errors.h"
 #include "node/frontend/sqs/call/input.h"
 #include "node/frontend/sqs/call/names.h"

@@ -3,7 +3,7 @@
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/env/limit_usage.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include "node/monitor/trace/log_search.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/monitor/trace/tracer.h"

@@ -7,7 +7,7 @@
 #ifndef PARTITION_CLEANER_PASS_H
 #define PARTITION_CLEANER_PASS_H
 
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/cleaner/filter.h"
 #include "node/partition/partition.h"
 #include "node/storage/log/log_cleaning.h"

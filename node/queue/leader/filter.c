@@ -2,7 +2,7 @@
 #include "node/queue/leader/filter.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/costly_job.h"
+#include "node/env/costly_job.h"
 #include "node/selector/selector.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"

@@ -6,7 +6,7 @@
 #ifndef QUEUE_LEADER_LEADER_H
 #define QUEUE_LEADER_LEADER_H
 
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/queue/leader/outputs.h"
 #include "node/queue/leader/replica.h"
 #include "node/queue/stream/screening.h"

@@ -6,7 +6,7 @@
 #define QUEUE_LEADER_SERVED_QUEUE_H
 
 #include "node/base/id_map.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/queue/leader/leader.h"
 #include "node/security/fair_pool.h"
 #include "proto/queue/profile.h"

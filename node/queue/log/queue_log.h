@@ -221,7 +221,7 @@ struct queue_log {
     const struct offset_set *skips;  /* partition_skips, or NULL. They do not set `has_holes`. */
     const struct lost_offsets *losses; /* May be NULL. */
     enum topic_retention retention;
-    /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
+    /* The owner (env/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */
     uint32_t turn_owner;
     struct stream_index *index; /* NULL unless the log is a topic's partition. */

@@ -15,7 +15,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/subscription.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/queue/move/letter.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/records/record_cache.h"

@@ -2,7 +2,7 @@
 #include "node/queue/records/log_scan.h"
 
 #include "node/base/assert.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "proto/codec.h"
 #include "proto/util/memory.h"

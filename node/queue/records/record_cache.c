@@ -18,7 +18,7 @@
 #include "node/base/buf_take.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
 #include "proto/codec.h"

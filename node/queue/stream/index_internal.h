@@ -12,7 +12,7 @@
 #define QUEUE_STREAM_INDEX_INTERNAL_H
 
 #include "node/base/log_limit.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"
 #include "node/partition/removal.h"

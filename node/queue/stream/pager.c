@@ -3,7 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/env/thresholds.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
 #include "node/config/config.h"
-#include "node/env/work/costly_job.h"
+#include "node/env/costly_job.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/authority.h"

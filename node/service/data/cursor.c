@@ -2,7 +2,7 @@
 #include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/rpc/access_order.h"

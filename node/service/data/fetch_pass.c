@@ -8,7 +8,7 @@
  * A pass never waits for the bucket. It starts the download and skips the partition, and a later pass, or the
  * client's next fetch, finds the records. */
 #include "node/env/sabotage.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
 #include "node/queue/log/batch_walk.h"

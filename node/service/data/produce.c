@@ -2,7 +2,7 @@
 #include "node/service/data/produce.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/data/admission.h"

@@ -1,7 +1,7 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
 #include "node/selector/selector.h"

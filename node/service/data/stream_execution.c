@@ -1,6 +1,6 @@
 #include "node/service/data/stream_execution.h"
 
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/rpc/access_order.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"

@@ -2,7 +2,7 @@
 #include "node/base/sorted_set.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/coordinator/native/topic_regex.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/service/metadata_view.h"
 #include "node/session/pools.h"
 #include "proto/bytes.h"

@@ -1,6 +1,6 @@
 /* Measures the lag in one partition; see lag.h. */
 #include "node/service/groups/lag.h"
-#include "node/env/work/turn_queue.h"
+#include "node/env/turn_queue.h"
 #include "node/partition/known_times.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal.h"

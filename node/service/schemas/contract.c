@@ -7,7 +7,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/security/user_tag.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"

@@ -5,7 +5,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/queue_changes.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/operation.h"

@@ -8,7 +8,7 @@
 
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/schema_changes.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/registry.h"
 #include "node/session/pools.h"

@@ -4,7 +4,7 @@
 #define SERVICE_SCHEMAS_REENCODING_H
 
 #include "node/env/async.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/service/service.h"
 #include "proto/bytes.h"
 

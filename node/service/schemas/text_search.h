@@ -8,7 +8,7 @@
 #ifndef SERVICE_SCHEMAS_TEXT_SEARCH_H
 #define SERVICE_SCHEMAS_TEXT_SEARCH_H
 
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/selector/text_pattern.h"
 
 struct session;

@@ -1,6 +1,6 @@
 /* The calls with which operators inspect and abort transactions (KIP-664; see transactions.h). */
 #include "node/coordinator/native/topic_regex.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/partition/extension.h"
 #include "node/service/transactions/transaction_op.h"
 

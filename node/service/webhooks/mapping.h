@@ -3,7 +3,7 @@
 #ifndef SERVICE_WEBHOOKS_MAPPING_H
 #define SERVICE_WEBHOOKS_MAPPING_H
 
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "proto/queue/message.h"
 
 enum {

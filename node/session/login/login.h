@@ -17,7 +17,7 @@
 #ifndef SESSION_LOGIN_LOGIN_H
 #define SESSION_LOGIN_LOGIN_H
 
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 #include "node/security/sasl.h"
 #include "node/session/access.h"
 #include "proto/security/access_key.h"

@@ -3,7 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/session/authorize.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login_internal.h"

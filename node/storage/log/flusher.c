@@ -1,6 +1,6 @@
 /* Schedules the flushes of all logs on a node. */
 #include "node/base/assert.h"
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "node/storage/log/flusher.h"
 #include "proto/util/memory.h"
 #include <limits.h>

@@ -221,7 +221,7 @@ enum { LOG_READ_MAX_SLICES = 64 };
 
 struct log_read_req {
     void *data;
-    uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
+    uint32_t owner; /* Set by the caller: the owner of any decompression (env/turn_queue.h). */
     /* The caller may set the first. A read of a file then returns nothing instead of a first batch that
      * exceeds both it and `max_bytes`, and the second is the size of that batch. */
     size_t batch_limit_bytes, needed_bytes;
@@ -268,7 +268,7 @@ bool log_is_cached(const struct log *log, int64_t offset);
 
 struct log_find_req {
     void *data;
-    uint32_t owner; /* Set by the caller: the owner of any decompression (env/work/turn_queue.h). */
+    uint32_t owner; /* Set by the caller: the owner of any decompression (env/turn_queue.h). */
     int64_t offset; /* Result, like timestamp_ms; -1 if no record matches. */
     int64_t timestamp_ms;
     void (*cb)(struct log_find_req *req, int status); /* private from here */

@@ -1,6 +1,6 @@
 /* Finds the offset for a timestamp. */
 #include "node/base/assert.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"

@@ -2,7 +2,7 @@
  * into one new segment, which takes the run's place in memory immediately and on disk with a flush operation.
  * The swap is therefore ordered with all truncations and removals. */
 #include "node/base/assert.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/log/log_rewrite.h"

@@ -1,6 +1,6 @@
 #include "node/storage/trace/trace_filter.h"
 
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "proto/error.h"
 #include "proto/trace_id.h"
 #include "proto/util/minmax.h"

@@ -1,6 +1,6 @@
 /* Opens and closes the WAL, decides whether it is available, and drives its background work. */
 #include "node/base/assert.h"
-#include "node/env/work/flush_task.h"
+#include "node/env/flush_task.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

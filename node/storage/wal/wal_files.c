@@ -2,7 +2,7 @@
  *
  * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
  * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

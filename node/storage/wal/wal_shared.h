@@ -9,7 +9,7 @@
 #ifndef STORAGE_WAL_WAL_SHARED_H
 #define STORAGE_WAL_WAL_SHARED_H
 
-#include "node/env/work/group_sync.h"
+#include "node/env/group_sync.h"
 #include "node/storage/wal/wal_file.h"
 
 struct wal_shared;

@@ -1,7 +1,7 @@
 /* Collects the clients' records into frames, and writes one frame at a time (group commit). */
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
 #include "node/storage/transient.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/crc32c.h"

@@ -1,6 +1,7 @@
 /* Implements the scratch directory of the fuzz targets. */
 #include "tests/fuzz/support/scratch.h"
 #include "node/base/assert.h"
+#include "node/env/linux/production.h"
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>

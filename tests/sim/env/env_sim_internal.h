@@ -4,7 +4,7 @@
 
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "tests/sim/env/env_sim.h"
 
 struct sim_disk;

@@ -1,7 +1,7 @@
 /* Computes the SCRAM keys of the simulated users and lists their rights; see accounts.h. */
 #include "tests/sim/security/accounts.h"
 #include "node/base/assert.h"
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 #include "proto/bytes.h"
 #include <stdio.h>
 #include <string.h>

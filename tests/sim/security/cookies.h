@@ -5,7 +5,7 @@
 #ifndef SIM_SECURITY_COOKIES_H
 #define SIM_SECURITY_COOKIES_H
 
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 #include "tests/sim/security/access_history.h"
 
 /* It starts out zeroed. */

@@ -3,7 +3,7 @@
 #ifndef SIM_WEBHOOKS_ENDPOINT_H
 #define SIM_WEBHOOKS_ENDPOINT_H
 
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "tests/sim/cluster.h"
 
 enum { ENDPOINT_HEADER_SIZE = 256 };

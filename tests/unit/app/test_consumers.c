@@ -2,7 +2,7 @@
  * nodes. The operator asks node 1. test_share_fetch.c covers share groups. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/service/queues/consume/consumers.h"
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"

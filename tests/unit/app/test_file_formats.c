@@ -3,7 +3,7 @@
 #include "node/archive/remote/location.h"
 #include "node/archive/restore/staging.h"
 #include "node/base/file_format.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/dedup/id_run.h"
 #include "node/queue/records/side_file.h"
 #include "node/queue/stream/pager_file.h"

@@ -5,6 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/linux/production.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"

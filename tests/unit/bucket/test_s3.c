@@ -1,7 +1,7 @@
 /* Checks the requests of an S3 bucket, and its handling of scripted responses. */
 #include "node/bucket/bucket.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"

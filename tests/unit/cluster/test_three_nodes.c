@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "node/cluster/cluster.h"
+#include "node/env/linux/production.h"
 #include "node/storage/throttle.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

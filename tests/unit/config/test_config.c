@@ -3,6 +3,7 @@
 #include "node/app/frontends.h"
 #include "node/config/config.h"
 #include "node/config/identify.h"
+#include "node/env/linux/production.h"
 #include "proto/error.h"
 #include <fcntl.h>
 #include <setjmp.h>

@@ -1,6 +1,7 @@
 /* Tests the choice of the number of cores, and the ports and directories of each core. */
 #include "node/app/frontends.h"
 #include "node/config/cores.h"
+#include "node/env/linux/production.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
 #include <setjmp.h>

@@ -1,5 +1,6 @@
 /* Tests with three real nodes in one process, using loopback TCP and real files. */
 #include "helper_cluster.h"
+#include "node/env/linux/production.h"
 #include "proto/frame.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -6,6 +6,7 @@
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss.h"
 #include "node/cluster/role.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,6 +3,7 @@
 #include "node/base/prng.h"
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/offsets.h"
+#include "node/env/linux/production.h"
 #include "node/partition/trim_delay.h"
 #include "proto/marker.h"
 #include "tests/unit/seed.h"

@@ -1,5 +1,6 @@
 /* Tests the broker and the offsets on one node with real consensus, storage and disk. Acknowledged records,
  * duplicate detection and committed offsets must all survive a restart. */
+#include "node/env/linux/production.h"
 #include "tests/unit/coordinator/single_node.h"
 
 #include "proto/util/memory.h"

@@ -1,5 +1,6 @@
 /* Implements the helpers for the environment tests. */
 #include "tests/unit/env/helper_env.h"
+#include "node/env/linux/production.h"
 #include <stdlib.h>
 #include <string.h>
 

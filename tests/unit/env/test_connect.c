@@ -1,4 +1,5 @@
 /* Tests connecting by host name: the lookup has no timeout, and each address has its own. */
+#include "node/env/linux/production.h"
 #include "tests/unit/env/helper_env.h"
 #include "tests/unit/fake_resolver.h"
 

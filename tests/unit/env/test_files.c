@@ -1,5 +1,6 @@
 /* Tests the file and directory operations of the production environment. */
 #include "node/base/prng.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <fcntl.h>

@@ -1,6 +1,7 @@
 /* Tests the group commit of several cores with real threads, on a fake file. */
 #include "node/env/env_ops.h"
-#include "node/env/work/group_sync.h"
+#include "node/env/group_sync.h"
+#include "node/env/linux/production.h"
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>

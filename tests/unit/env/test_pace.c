@@ -1,6 +1,6 @@
 /* Tests the turns for costly work on the loop, and the order of costly jobs. */
-#include "node/env/work/costly_job.h"
-#include "node/env/work/pace.h"
+#include "node/env/costly_job.h"
+#include "node/env/pace.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <string.h>

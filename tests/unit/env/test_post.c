@@ -1,6 +1,7 @@
 /* Tests that callbacks posted from other threads run on the loop exactly once, in the order in which each
  * thread posted them. */
 #include "node/env/env.h"
+#include "node/env/linux/production.h"
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,6 @@
 /* Tests TCP streams and listeners over loopback. */
 #include "node/base/prng.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <netinet/in.h>

@@ -1,5 +1,5 @@
 /* Tests the request for short scheduler time slices. */
-#include "node/env/env_posix.h"
+#include "node/env/linux/env_posix.h"
 #include <linux/sched.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,8 @@
 /* Tests timers, deferred tasks, signals and the event loop. */
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
-#include "node/env/work/flush_task.h"
+#include "node/env/flush_task.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <signal.h>

@@ -1,5 +1,6 @@
 /* Tests the TLS stream over loopback sockets. A bare OpenSSL object plays the misbehaving clients. */
 #include "node/env/half_close.h"
+#include "node/env/linux/production.h"
 #include "node/env/tls/tls.h"
 #include "proto/util/memory.h"
 #include "tests/unit/run_until.h"

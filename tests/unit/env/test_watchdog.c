@@ -1,6 +1,6 @@
 /* Tests the watchdog of the event loop. Each test holds the loop until a condition is true. */
 #include "node/env/activity.h"
-#include "node/env/watchdog.h"
+#include "node/env/linux/watchdog.h"
 #include "tests/unit/env/helper_env.h"
 #include <string.h>
 #include <sys/mman.h>

@@ -1,5 +1,6 @@
 /* Tests the worker thread pool. */
-#include "node/env/work/compute.h"
+#include "node/env/compute.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <pthread.h>

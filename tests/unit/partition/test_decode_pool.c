@@ -1,5 +1,5 @@
 /* Tests the limits that the decode pool puts on concurrent jobs. */
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_fake_env.h"

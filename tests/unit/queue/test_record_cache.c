@@ -1,6 +1,6 @@
 /* Tests the record cache over a log in an array. */
 #include "node/env/limit_usage.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/records/record_cache.h"
 #include "tests/unit/queue/helper_array_log.h"
 #include "tests/unit/seed.h"

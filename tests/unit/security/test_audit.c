@@ -1,5 +1,5 @@
 /* Tests the audit log on a simulated disk. */
-#include "node/env/cores/host_shared.h"
+#include "node/env/host_shared.h"
 #include "node/security/audit.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

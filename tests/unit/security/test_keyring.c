@@ -1,5 +1,6 @@
 /* Tests the keyring on a simulated host: start-up errors, warnings, reloads and metrics. The handshakes also
  * show that TLS works on the simulator's streams. */
+#include "node/env/linux/production.h"
 #include "node/security/keyring.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

@@ -1,4 +1,5 @@
 /* Tests how the issuer's keys are fetched, against a small HTTP server on the test's own event loop. */
+#include "node/env/linux/production.h"
 #include "node/security/oauth.h"
 #include "proto/util/memory.h"
 #include "tests/unit/run_until.h"

@@ -1,6 +1,6 @@
 /* Tests the checks of OpenID Connect that an honest provider never triggers. cluster/console_login runs the
  * whole flow. */
-#include "node/security/browser/oidc.h"
+#include "node/security/oidc.h"
 #include "node/security/jwt.h"
 #include "proto/error.h"
 #include "tests/unit/run_until.h"

@@ -1,5 +1,5 @@
 /* Tests the layout of the console's session token, which browsers hold across an upgrade. */
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 /* Tests the limits of a host from several threads. The results do not depend on their order. */
+#include "node/env/linux/production.h"
 #include "node/session/host_limits.h"
 #include "proto/util/units.h"
 #include <pthread.h>

@@ -1,5 +1,6 @@
 /* Implements the storage fixture and its model. */
 #include "tests/unit/storage/helper_log.h"
+#include "node/env/linux/production.h"
 #include "proto/util/memory.h"
 #include "tests/unit/seed.h"
 #include <dirent.h>

@@ -1,5 +1,5 @@
 /* Tests the throttle with greedy readers, in simulated time. */
-#include "node/env/cores/core_count.h"
+#include "node/env/core_count.h"
 #include "node/storage/throttle.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

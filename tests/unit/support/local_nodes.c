@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/env/env_ops.h"
+#include "node/env/linux/production.h"
 #include "node/session/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"

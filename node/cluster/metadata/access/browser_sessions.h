@@ -7,7 +7,7 @@
 #define CLUSTER_METADATA_ACCESS_BROWSER_SESSIONS_H
 
 #include "node/cluster/metadata/metadata.h"
-#include "node/security/browser/session_token.h"
+#include "node/security/session_token.h"
 
 /* Applying a command uses these limits, so a different value changes the format. */
 enum { SESSION_KEYS_PER_NODE = 16, LOGOUTS_PER_USER = 32, LOGOUTS_MAX = 4096 };

@@ -9,7 +9,7 @@
 
 enum cookie {
     COOKIE_SESSION, /* See session/login/browser_session.h. */
-    COOKIE_FLOW,    /* The flow secrets of security/browser/oidc.h, in base64. */
+    COOKIE_FLOW,    /* The flow secrets of security/oidc.h, in base64. */
 };
 
 /* Finds a cookie, and points `value` into the request. Returns 0, ERR_NOT_FOUND, or ERR_NOT_READY if the

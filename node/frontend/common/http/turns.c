@@ -1,7 +1,7 @@
-/* Gives the requests of each user one place among the turns on the event loop (env/work/pace.h), however many
+/* Gives the requests of each user one place among the turns on the event loop (env/pace.h), however many
  * connections they use. A handler cannot be interrupted, so it is charged by the clock afterwards. */
 #include "node/base/hash.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/frontend/common/http/server.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -13,7 +13,7 @@
 #ifndef FRONTEND_COMMON_PORTS_SPREAD_H
 #define FRONTEND_COMMON_PORTS_SPREAD_H
 
-#include "node/env/cores/socket.h"
+#include "node/env/socket.h"
 
 enum {
     SPREAD_TICK_MS = 100,

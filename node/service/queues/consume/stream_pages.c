@@ -2,7 +2,7 @@
 #include "node/service/queues/consume/stream_pages.h"
 
 #include "node/base/hash.h"
-#include "node/env/work/decode_pool.h"
+#include "node/env/decode_pool.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/data/record_copy.h"
 #include "node/session/pools.h"

@@ -2,7 +2,7 @@
 #ifndef SERVICE_QUEUES_CONSUME_STREAM_READER_INTERNAL_H
 #define SERVICE_QUEUES_CONSUME_STREAM_READER_INTERNAL_H
 
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/security/fair_pool.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/queues/consume/stream_pages.h"

@@ -3,7 +3,7 @@
 #include "node/archive/clone/internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/service/admin/admin.h"
 #include "node/service/groups/share_queues.h"
 #include "node/storage/segment/segment.h"

@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_FRONTEND_ALL_PROTOCOLS_FIXTURE_H
 #define TESTS_UNIT_FRONTEND_ALL_PROTOCOLS_FIXTURE_H
 
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/registry_client.h"

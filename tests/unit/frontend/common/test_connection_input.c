@@ -1,6 +1,7 @@
 /* Tests how connections read requests: fair scheduling, back pressure when memory is short, and the rate
  * limit for slow senders. */
 #include "node/env/env_ops.h"
+#include "node/env/linux/production.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
 #include "node/net/native_frame.h"

@@ -1,5 +1,6 @@
 /* Tests that a connection writes its queued output in order, and only a limited amount per loop iteration. */
 #include "node/env/env_ops.h"
+#include "node/env/linux/production.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
 #include <setjmp.h>

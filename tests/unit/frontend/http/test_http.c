@@ -3,6 +3,7 @@
 #include "node/env/activity.h"
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
+#include "node/env/linux/production.h"
 #include "node/frontend/http/endpoints.h"
 #include <errno.h>
 #include <netinet/in.h>

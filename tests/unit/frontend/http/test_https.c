@@ -1,5 +1,6 @@
 /* Tests what an HTTPS handler learns about the client. tests/cluster/test_tls.py covers the TLS policy. */
 #include "node/app/frontends.h"
+#include "node/env/linux/production.h"
 #include "node/frontend/common/http/http.h"
 #include "proto/util/units.h"
 #include "tests/unit/run_until.h"

@@ -1,7 +1,7 @@
 /* Tests Kafka's transaction APIs on one simulated node: both protocol versions, the error codes that clients
  * depend on, offsets in transactions, and the APIs of the tools. */
 #include "node/env/limit_usage.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"

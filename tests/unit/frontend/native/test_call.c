@@ -1,7 +1,7 @@
 /* Tests CALL as a transport: validation, retries and disconnections. */
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
-#include "node/env/work/costly_job.h"
+#include "node/env/costly_job.h"
 #include "node/security/names.h"
 #include "proto/error.h"
 #include "proto/record.h"

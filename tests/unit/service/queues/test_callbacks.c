@@ -1,7 +1,7 @@
 /* Tests that a reply to a request reaches its callback and its polls although the nodes' clocks disagree. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/requests/requests.h"

@@ -1,7 +1,7 @@
 /* Tests publishers and reply addresses on three simulated nodes. */
 #include "node/env/env_ops.h"
 #include "node/env/limit_usage.h"
-#include "node/env/work/pace.h"
+#include "node/env/pace.h"
 #include "node/monitor/monitor.h"
 #include "node/partition/internal.h"
 #include "node/service/queue_router/log_client.h"

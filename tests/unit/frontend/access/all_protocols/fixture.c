@@ -1,6 +1,6 @@
 /* Implements fixture.h. */
 #include "tests/unit/frontend/access/all_protocols/fixture.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/frontend/http/endpoints.h"
 #include "node/frontend/management/management.h"
 #include "node/frontend/native/dispatch.h"

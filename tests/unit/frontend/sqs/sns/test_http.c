@@ -1,7 +1,7 @@
 /* Tests the HTTP subscriptions of SNS. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
-#include "node/env/http/http_client.h"
+#include "node/env/http_client.h"
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "proto/util/memory.h"
