@@ -10,7 +10,7 @@
 #include "node/monitor/monitor.h"
 #include "node/service/admin/admin.h"
 #include "node/session/access.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "proto/util/backoff.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -99,7 +99,7 @@ int definitions_file_read(struct env *env, const char *path, struct definitions_
     struct mistakes mistakes = {keep_first_mistake, &(struct report){message, message_size}, path, 0};
     struct definitions_file *f = *file = memory_zalloc(sizeof(*f));
     struct bytes content = {0};
-    int status = segment_read_file(env, path, DOCUMENT_BYTES_MAX, &content);
+    int status = small_file_read(env, path, DOCUMENT_BYTES_MAX, &content);
     if (status != 0) {
         snprintf(message, message_size, "cannot read definitions-file %s: %s", path, error_text(status));
     } else if (is_world_writable(env, path)) {

@@ -4,7 +4,7 @@
 #include "node/cluster/metadata/record.h"
 #include "node/config/security_rules.h"
 #include "node/security/names.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -102,7 +102,7 @@ int initial_users_read(struct initial_users *users, struct env *env, const char 
     struct bytes content;
     unsigned number = 0;
     bytes_init(&content);
-    int status = segment_read_file(env, path, FILE_BYTES_MAX, &content);
+    int status = small_file_read(env, path, FILE_BYTES_MAX, &content);
     bytes_append(&content, "\n", 1);
     const char *fault = status == 0 ? parse(users, (char *)content.data, content.size, &number) : NULL;
     bytes_close(&content);

@@ -5,7 +5,7 @@
 #include "node/config/identify.h"
 #include "node/env/thresholds.h"
 #include "node/rpc/join.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "proto/error.h"
 #include "proto/schema/metadata.pb-c.h"
 #include "proto/util/backoff.h"

@@ -1,7 +1,7 @@
 #include "node/config/cores.h"
 #include "node/config/memory_budget.h"
-#include "node/storage/core_dirs.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/core_dirs.h"
+#include "node/storage/directory/data_dir.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>

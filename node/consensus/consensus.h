@@ -18,7 +18,7 @@
 #include "node/base/metrics.h"
 #include "node/env/env.h"
 #include "node/rpc/rpc.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"

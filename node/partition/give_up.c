@@ -9,6 +9,7 @@
  * A probe reads the first entry. After a restart, that makes the log find the hole again. If it succeeds on
  * the leader, the hole has healed or was replaced, which ends the loss. */
 #include "node/partition/give_up.h"
+#include "node/storage/log/log_aborts.h"
 
 #include "node/base/assert.h"
 #include "node/base/state_machine.h"

@@ -8,6 +8,7 @@
  * A ready load holds its records, because a cache under pressure could drop them before the reader returns,
  * again and again. They count against the cache's budget. */
 #include "node/partition/read.h"
+#include "node/storage/log/log_aborts.h"
 
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"

@@ -2,11 +2,12 @@
  *
  * A chunk alternates between reading a block from the log and copying it on a worker. Neither can be
  * canceled, so a canceled upload loses its owner and ends at the next callback. */
+#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/env/decode_pool.h"
 #include "node/partition/tiering_work.h"
 #include "node/remote/chunk.h"
+#include "node/storage/log/log_aborts.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/trace/trace_filter.h"
 #include "proto/crc32c.h"

@@ -3,8 +3,7 @@
 #ifndef STORAGE_FORMAT_H
 #define STORAGE_FORMAT_H
 
-#include "node/storage/segment/aborts.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 #include "proto/bytes.h"
 
 enum {
@@ -61,6 +60,13 @@ struct segment_fingerprint {
 /* Returns true if the fingerprint records a checksum other than `crc` for the batch at `position`. */
 bool format_fingerprint_mismatch(const struct segment_fingerprint *fingerprint, uint64_t position,
                                  uint32_t crc);
+
+/* A transaction that an abort marker has ended. */
+struct log_abort {
+    int64_t producer_id;
+    int64_t first_offset;
+    int64_t marker_offset;
+};
 
 /* The values are stored on disk. */
 enum index_record_kind { INDEX_ENTRY = 1, INDEX_ABORT = 2, INDEX_CHECKPOINT = 3 };

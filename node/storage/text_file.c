@@ -1,7 +1,8 @@
 /* Reads and writes text files with a checksum. */
 #include "node/storage/text_file.h"
+#include "node/storage/format.h"
 #include "node/storage/pages.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -95,7 +96,7 @@ int text_file_write(struct env *env, enum file_kind kind, const char *directory,
     bytes_append(&content, line, strlen(line));
     format_path(path, directory, name);
     format_path(temporary_path, directory, temporary_name);
-    int status = segment_write_file(env, temporary_path, &content);
+    int status = small_file_write(env, temporary_path, &content);
     bytes_close(&content);
     if (status == 0)
         status = env_rename(env, temporary_path, path);

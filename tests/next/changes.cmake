@@ -38,10 +38,10 @@ insert(node/cluster/metadata/commands.c "struct command_type command_types[^\n]*
 insert(proto/frame.h "X\\(PEER_ACCESS, [0-9]+\\)" " X(PEER_GREETING, 95)")
 
 # 4. A field in a file of the node. The level of the data directory decides, because that is what older programs check.
-insert(node/storage/identity.c "#include \"proto/error.h\"\n" [[
+insert(node/storage/directory/identity.c "#include \"proto/error.h\"\n" [[
 #include "proto/version.h"
 ]])
-insert(node/storage/identity.c ", id->directory_id[^\n]*\n" [[
+insert(node/storage/directory/identity.c ", id->directory_id[^\n]*\n" [[
     if (id->feature_level >= FEATURE_LEVEL_MAX)
         n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "prepared_by=%s\n", version_text);
 ]])

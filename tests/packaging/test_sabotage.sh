@@ -14,7 +14,7 @@ done
 fails_with 'deliberate bugs' "$source/packaging/dist.sh" "$build" "$work/dist"
 fails_with 'deliberate bugs' "$source/docker/root.sh" "$build" "$work/image"
 
-for file in node/env/env.c node/storage/data_dir.c; do # The definition and a caller.
+for file in node/env/env.c node/storage/directory/data_dir.c; do # The definition and a caller.
     cc -c -D_GNU_SOURCE -DFLOTILLA_PRODUCTION -I"$source" -I"$build/generated" "$source/$file" -o "$work/production.o"
     "$source/packaging/no_sabotage.sh" "$work/production.o"
 done

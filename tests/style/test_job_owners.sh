@@ -10,7 +10,7 @@ allowed=(
     'session/login/login_mechanisms'                 # Likewise. There is no user yet, so addresses take turns.
     'bucket/(bucket|credentials)' 'remote/(cache|copier|put)' # The transfers in flight limit these.
     # Background work under the throttle.
-    'partition/(cleaner/pass|tiering_upload)' 'storage/(log/log_rewrite|trace/log_trace)'
+    'partition/(cleaner/pass|tiering_upload)' 'storage/log/log_(rewrite|trace)'
 )
 unowned='\benv_compute\b|\bTURN_OWNER_NODE[,;}]|turn_owner_of\(NULL|(_job_start\w*\([^,]+,|conversion_run\()[^,]+, [0-9]+,'
 found=$({ grep -RnE "$unowned" --include='*.c' node; grep -RnE '\benv_work\(' node/{api,frontend,service,session}; } |

@@ -3,7 +3,7 @@
 #include "client/cli/doctor/doctor.h"
 #include "node/config/identify.h"
 #include "node/env/linux/production.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "proto/error.h"
 
 #include <errno.h>

@@ -6,7 +6,7 @@
 #include "node/config/identify.h"
 #include "node/env/linux/env_posix.h"
 #include "node/env/linux/env_uv.h"
-#include "node/storage/address_book.h"
+#include "node/storage/directory/address_book.h"
 #include "proto/node_id.h"
 #include <arpa/inet.h>
 #include <errno.h>

@@ -3,8 +3,8 @@
 #include "node/env/linux/production.h"
 
 #include "client/cli/base/cli.h"
-#include "node/storage/core_dirs.h"
 #include "node/storage/damaged_files.h"
+#include "node/storage/directory/core_dirs.h"
 #include "proto/node_id.h"
 #include <stdio.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #include "client/cli/local/local_internal.h"
 #include "node/env/linux/production.h"
 
-#include "node/storage/address_book.h"
+#include "node/storage/directory/address_book.h"
 
 void local_find_retired(struct local_cluster *c)
 {

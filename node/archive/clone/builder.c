@@ -12,7 +12,7 @@
 #include "node/cluster/recovery/loss.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/remote/copier.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/throttle.h"

@@ -12,7 +12,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/upgrade/automatic.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
 #include "proto/node_id.h"

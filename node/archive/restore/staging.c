@@ -1,7 +1,7 @@
 /* Keeps the file restore/state, and moves the restored files into place. Each step of a switch can be
  * repeated, and the state that orders it is removed last. */
 #include "node/archive/restore/staging.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/text_file.h"

@@ -6,7 +6,7 @@
 #ifndef CLUSTER_CLOCK_WALL_STEPS_H
 #define CLUSTER_CLOCK_WALL_STEPS_H
 
-#include "node/storage/address_book.h"
+#include "node/storage/directory/address_book.h"
 
 /* Records a step by `size_ms` that has led to `now_ms`. This node may have overlooked it for `unseen_ms`. A
  * full list first merges two steps, after which some timestamps look younger, but none older. */

@@ -16,7 +16,7 @@
 #define CLUSTER_NODES_PEERS_H
 
 #include "node/cluster/cluster.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 
 enum { FOUNDERS_MAX = 7 };
 

@@ -14,7 +14,7 @@
 
 #include "node/base/list.h"
 #include "node/cluster/cluster.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 
 /* The level that this node has prepared for, or is preparing for. */
 struct prepared_level {

@@ -1,8 +1,8 @@
 /* Implements the background indexer; see indexer.h. */
-#include "node/config/config.h"
 #include "node/monitor/trace/indexer.h"
+#include "node/config/config.h"
 #include "node/partition/partition.h"
-#include "node/storage/trace/log_trace.h"
+#include "node/storage/log/log_trace.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* Searches one log; see log_search.h. */
-#include "node/env/decode_pool.h"
 #include "node/monitor/trace/log_search.h"
+#include "node/env/decode_pool.h"
+#include "node/env/work/decode_pool.h"
 #include "node/monitor/trace/tracer.h"
 #include "node/partition/abort_set.h"
 #include "node/partition/partition.h"
@@ -8,7 +9,7 @@
 #include "node/partition/removal.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/runtime.h"
-#include "node/storage/trace/log_trace.h"
+#include "node/storage/log/log_trace.h"
 #include "node/storage/trace/trace_filter.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"

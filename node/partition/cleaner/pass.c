@@ -1,5 +1,6 @@
 /* Drives one pass: scan, record the horizon, rewrite, record the progress (see pass.h). */
 #include "node/partition/cleaner/pass.h"
+#include "node/storage/log/log_aborts.h"
 
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"

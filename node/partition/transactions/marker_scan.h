@@ -11,7 +11,7 @@
 
 #include "node/base/id_map.h"
 #include "node/env/env.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 
 /* In the order of their claim to an offset of the hole. */
 enum transaction_end { ENDED_IN_HOLE, MAYBE_ENDED, ENDED_LATER };

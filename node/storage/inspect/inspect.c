@@ -1,7 +1,7 @@
 /* Determines the kind of path to inspect, and traverses data and replica directories. */
 #include "node/storage/inspect/inspect.h"
-#include "node/storage/core_dirs.h"
-#include "node/storage/identity.h"
+#include "node/storage/directory/core_dirs.h"
+#include "node/storage/directory/identity.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/wal/wal_file.h"
 #include "proto/node_id.h"

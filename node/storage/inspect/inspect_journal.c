@@ -2,6 +2,7 @@
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_format.h"
+#include "node/storage/small_file.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -244,7 +245,7 @@ static int show_journal(struct inspect *in, const struct journal_file *f, const 
 
 static int read_journal(struct inspect *in, struct journal_file *f)
 {
-    int status = segment_read_file(in->env, f->path, journal_read_max(in->env), &f->content);
+    int status = small_file_read(in->env, f->path, journal_read_max(in->env), &f->content);
     return status != 0 && status != ERR_NOT_FOUND ? inspect_failed(in, status, f->path) : status;
 }
 

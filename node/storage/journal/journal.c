@@ -2,9 +2,9 @@
 #include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
 #include "node/env/thresholds.h"
+#include "node/storage/io_error.h"
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/journal/stagger.h"
-#include "node/storage/transient.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

@@ -8,7 +8,7 @@
  * the next flush. When the file has grown to a multiple of its live content, it is compacted into a new file,
  * which is renamed over it.
  *
- * A write or sync error other than a transient one (transient.h) is fatal for the node: `failed` is called,
+ * A write or sync error other than a transient one (io_error.h) is fatal for the node: `failed` is called,
  * and no later put becomes durable. */
 #ifndef STORAGE_JOURNAL_JOURNAL_H
 #define STORAGE_JOURNAL_JOURNAL_H

@@ -1,7 +1,7 @@
 /* Recovers the journal from its two copies at start-up, and writes new journal files. */
 #include "node/env/corruption.h"
 #include "node/env/sabotage.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/io_error.h"
 #include "node/storage/journal/journal_internal.h"
 #include "proto/directory_advice.h"
 #include "proto/util/memory.h"

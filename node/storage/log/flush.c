@@ -1,10 +1,10 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
 #include "node/env/sabotage.h"
+#include "node/storage/io_error.h"
 #include "node/storage/pages.h"
 #include "node/storage/segment/oldest.h"
 #include "node/storage/segment/swap.h"
-#include "node/storage/transient.h"
 #include "proto/util/memory.h"
 #include <stddef.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* Implements a log's segment list, state queries, failure and closing. */
 #include "node/base/assert.h"
 #include "node/storage/log/log_internal.h"
+#include "node/storage/small_file.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -158,7 +159,7 @@ static int log_write_marker(struct log *log, const struct segment *s)
     bytes_init(&content);
     format_marker_encode(&content, &marker);
     format_path(path, log->directory, "clean");
-    int status = segment_write_file_lazy(log->options.env, path, &content);
+    int status = small_file_write_lazy(log->options.env, path, &content);
     bytes_close(&content);
     return status;
 }

@@ -27,6 +27,7 @@
 #include "node/base/metrics.h"
 #include "node/env/env.h"
 #include "node/storage/journal/journal.h"
+#include "node/storage/recovery/findings.h"
 
 struct log;
 struct disk_reserve;
@@ -89,24 +90,6 @@ struct log_options {
     /* Reports that a hole is filled. With `needs_reopening`, that takes effect when the log is closed. */
     void (*patched)(void *data, bool needs_reopening);
     void *data;
-};
-
-/* The result of recovery. */
-struct log_recovery {
-    bool clean; /* True if a valid clean shutdown marker made scanning unnecessary. */
-    uint64_t scanned_bytes;
-    uint64_t torn_bytes; /* Size of the torn tail that was discarded. */
-    bool misread;        /* True if a checksum mismatch disappeared when the data was read again. */
-    /* True if synced entries are corrupt or missing. The log is blocked there (log_holes.h), unless it cannot
-     * be patched or its owner has marked it with journal_put_corrupt_frozen. Then it was truncated, and the
-     * removed data was kept in *.damaged files. */
-    bool corrupt;
-    uint64_t corrupt_index;
-    /* The term and index at which the log ended before it was truncated. They come from intact batches after
-     * the corrupt part. The index is 0 if the end is unknown. */
-    uint64_t known_end_term;
-    uint64_t known_end_index;
-    char message[256];
 };
 
 struct log_open_req {

@@ -4,15 +4,9 @@
 #ifndef STORAGE_LOG_LOG_ABORTS_H
 #define STORAGE_LOG_LOG_ABORTS_H
 
-#include <stdint.h>
+#include "node/storage/format.h"
 
 struct log;
-
-struct log_abort {
-    int64_t producer_id;
-    int64_t first_offset;
-    int64_t marker_offset;
-};
 
 /* Calls `each` for the transactions that begin below `to_offset` and whose marker is at or after
  * `from_offset`, in the order of their markers. */

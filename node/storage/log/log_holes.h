@@ -15,19 +15,6 @@
 
 #include "node/storage/log/log.h"
 
-#define LOG_HOLE_UNKNOWN UINT64_MAX
-
-/* Valid data batches inside a hole whose indexes nothing reveals. They may also come from a misdirected
- * write, so they count as entries only once a patch, or the replacement of lost entries, has reached them. */
-struct log_island {
-    uint64_t position; /* In the file. 0 if there is no island. */
-    int64_t offset, end_offset;
-    uint64_t term;
-    uint64_t least_index, most_index; /* The range for the first batch that the known entries allow. */
-    bool is_confirmed;                /* It is too long for a misdirected page. */
-    uint64_t searched_index; /* It hides no other island up to this entry, which a patch has reached. */
-};
-
 struct log_hole {
     /* The entries, and their offsets. Only in a blocked log can the ends be unknown: the index alone if the
      * next intact entries do not reveal it, the offset alone (-1) if the next segment begins with another

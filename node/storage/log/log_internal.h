@@ -5,6 +5,7 @@
 #include "node/storage/log/cache.h"
 #include "node/storage/log/flush.h"
 #include "node/storage/log/flusher.h"
+#include "node/storage/log/log_holes.h"
 #include "node/storage/log/tail.h"
 #include "node/storage/recovery/hole.h"
 #include "node/storage/wal/wal.h"

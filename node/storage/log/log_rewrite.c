@@ -1,13 +1,13 @@
 /* Drives a rewrite on the event loop. It divides the covered segments into runs. A rewriter turns each run
  * into one new segment, which takes the run's place in memory immediately and on disk with a flush operation.
  * The swap is therefore ordered with all truncations and removals. */
+#include "node/storage/log/log_rewrite.h"
 #include "node/base/assert.h"
 #include "node/env/decode_pool.h"
 #include "node/storage/disk_reserve.h"
+#include "node/storage/io_error.h"
 #include "node/storage/log/log_internal.h"
-#include "node/storage/log/log_rewrite.h"
 #include "node/storage/log/rewriter.h"
-#include "node/storage/transient.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

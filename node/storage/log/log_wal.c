@@ -5,8 +5,8 @@
  * have no record. The WAL takes operations only if nothing else is queued, and a direct flush starts only
  * while no frame has any, so all take effect in order. */
 #include "node/env/sabotage.h"
+#include "node/storage/io_error.h"
 #include "node/storage/log/log_internal.h"
-#include "node/storage/transient.h"
 #include "proto/util/memory.h"
 
 static struct log_operation *operation_at(const struct list *node)

@@ -7,7 +7,7 @@
 #define STORAGE_LOG_TAIL_H
 
 #include "node/base/buf.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 
 struct tail_entry {
     struct log_position at; /* Log position before the batch. */

@@ -3,7 +3,7 @@
 #ifndef STORAGE_RECOVERY_HOLE_H
 #define STORAGE_RECOVERY_HOLE_H
 
-#include "node/storage/log/log_holes.h"
+#include "node/storage/recovery/findings.h"
 #include "node/storage/segment/segment.h"
 
 struct hole_span {

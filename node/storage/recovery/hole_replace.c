@@ -3,6 +3,7 @@
 #include "node/storage/recovery/hole.h"
 #include "node/storage/segment/index_file.h"
 #include "node/storage/segment/swap.h"
+#include "node/storage/small_file.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -64,7 +65,7 @@ static int write_index(struct index_copy *c, const char *directory)
         env_file_close(s->env, index.file);
     }
     format_segment_path(path, directory, s->header.base_index, ".idx.new");
-    int status = segment_write_file(s->env, path, &c->image);
+    int status = small_file_write(s->env, path, &c->image);
     bytes_close(&c->image);
     return status != 0 ? status : env_dir_sync(s->env, directory);
 }

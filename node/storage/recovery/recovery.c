@@ -1,9 +1,10 @@
 /* The read-only step of recovery, which validates the segments and finds the end of the log. */
 #include "node/storage/recovery/recovery.h"
 #include "node/env/sabotage.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/io_error.h"
 #include "node/storage/segment/index_file.h"
 #include "node/storage/segment/walker.h"
+#include "node/storage/small_file.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -111,7 +112,7 @@ static bool recovery_marker(struct recovery *r, struct clean_marker *marker)
         return false;
     bytes_init(&content);
     format_path(path, r->directory, "clean");
-    bool valid = segment_read_file(r->env, path, FORMAT_MARKER_SIZE, &content) == 0 &&
+    bool valid = small_file_read(r->env, path, FORMAT_MARKER_SIZE, &content) == 0 &&
                  format_marker_decode(content.data, content.size, marker) == 0;
     bytes_close(&content);
     return valid;

@@ -4,7 +4,6 @@
 #ifndef STORAGE_RECOVERY_RECOVERY_H
 #define STORAGE_RECOVERY_RECOVERY_H
 
-#include "node/storage/log/log.h"
 #include "node/storage/recovery/hole.h"
 
 struct recovery {

@@ -1,5 +1,5 @@
 /* The repair step of recovery, which truncates, renames and syncs segments and rebuilds indexes. */
-#include "node/storage/data_dir.h"
+#include "node/storage/io_error.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/oldest.h"
 #include "node/storage/segment/swap.h"

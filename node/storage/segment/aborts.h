@@ -7,7 +7,7 @@
 #ifndef STORAGE_SEGMENT_ABORTS_H
 #define STORAGE_SEGMENT_ABORTS_H
 
-#include "node/storage/log/log_aborts.h"
+#include "node/storage/format.h"
 #include <stddef.h>
 
 struct segment_abort {

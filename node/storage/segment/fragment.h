@@ -5,7 +5,7 @@
 #define STORAGE_SEGMENT_FRAGMENT_H
 
 #include "node/base/buf.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 
 struct env_file;
 struct record_run;

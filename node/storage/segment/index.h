@@ -4,7 +4,7 @@
 #define STORAGE_SEGMENT_INDEX_H
 
 #include "node/env/env.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 
 /* All zeros is an empty index. */
 struct segment_index {

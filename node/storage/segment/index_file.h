@@ -8,6 +8,7 @@
 #define STORAGE_SEGMENT_INDEX_FILE_H
 
 #include "node/storage/format.h"
+#include "node/storage/segment/aborts.h"
 #include "node/storage/segment/index.h"
 
 struct index_file {

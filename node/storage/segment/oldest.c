@@ -1,5 +1,6 @@
 /* Keeps the file that names a log's oldest segment. */
 #include "node/storage/segment/oldest.h"
+#include "node/storage/small_file.h"
 
 static const char name[] = "oldest";
 
@@ -20,7 +21,7 @@ int oldest_write(struct env *env, const char *directory, const struct segment_he
 
     format_index_header_encode(&content, header);
     format_path(path, directory, name);
-    status = segment_write_file_lazy(env, path, &content);
+    status = small_file_write_lazy(env, path, &content);
     bytes_close(&content);
     return status;
 }
@@ -31,7 +32,7 @@ bool oldest_read(struct env *env, const char *directory, struct segment_header *
     struct bytes content = {0};
 
     format_path(path, directory, name);
-    bool is_valid = segment_read_file(env, path, FORMAT_INDEX_HEADER_SIZE, &content) == 0 &&
+    bool is_valid = small_file_read(env, path, FORMAT_INDEX_HEADER_SIZE, &content) == 0 &&
                     format_index_header_decode(content.data, content.size, header) == 0;
     bytes_close(&content);
     return is_valid;

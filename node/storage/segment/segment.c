@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/storage/pages.h"
 #include "node/storage/segment/index_file.h"
+#include "node/storage/small_file.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -178,65 +179,12 @@ struct index_span segment_find(const struct segment *s, const char *directory, s
 
 /* ---- files ---- */
 
-int segment_read_file(struct env *env, const char *path, size_t max, struct bytes *content)
-{
-    struct env_file *file;
-    uint64_t size;
-    int status = env_file_open(env, path, ENV_READ, &file);
-
-    if (status != 0)
-        return status;
-    status = env_file_size(file, &size);
-    if (status == 0 && size > max)
-        status = ERR_TOO_LARGE;
-    if (status == 0) {
-        ssize_t n = env_file_read(file, bytes_extend(content, (size_t)size), (size_t)size, 0);
-        status = n < 0 ? (int)n : 0;
-        if (n >= 0)
-            content->size = (size_t)n;
-    }
-    env_file_close(env, file);
-    return status;
-}
-
 /* Sets `failed` if a sync failed, which may have lost data and must not be retried. ERR_TOO_MANY_FILES does
  * not count: the directory could not be opened, so no sync was attempted. Returns `status`. */
 static int note_sync(bool *failed, int status)
 {
     *failed = *failed || (status != 0 && status != ERR_TOO_MANY_FILES);
     return status;
-}
-
-/* Replaces a file's content, and syncs it unless `sync_failed` is NULL. */
-static int write_file(struct env *env, const char *path, const struct bytes *content, bool *sync_failed)
-{
-    struct env_iovec iov = {content->data, content->size};
-    struct env_file *file;
-    int status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &file);
-
-    if (status != 0)
-        return status;
-    status = env_file_truncate(file, content->size);
-    if (status == ERR_IO) /* Some file systems read the page in which the file then ends. */
-        status = env_file_truncate(file, 0);
-    if (status == 0)
-        status = env_file_write(file, &iov, 1, 0);
-    if (status == 0 && sync_failed != NULL)
-        status = note_sync(sync_failed, env_file_sync(file));
-    env_file_close(env, file);
-    return status;
-}
-
-int segment_write_file(struct env *env, const char *path, const struct bytes *content)
-{
-    bool sync_failed = false;
-
-    return write_file(env, path, content, &sync_failed);
-}
-
-int segment_write_file_lazy(struct env *env, const char *path, const struct bytes *content)
-{
-    return write_file(env, path, content, NULL);
 }
 
 static int write_header(struct segment *s, const char *directory, bool durable)
@@ -247,7 +195,7 @@ static int write_header(struct segment *s, const char *directory, bool durable)
     bytes_init(&header);
     format_index_header_encode(&header, &s->header);
     format_segment_path(path, directory, s->header.base_index, ".idx");
-    int status = write_file(s->env, path, &header, durable ? &s->writer.sync_failed : NULL);
+    int status = small_file_replace(s->env, path, &header, durable ? &s->writer.sync_failed : NULL);
     bytes_close(&header);
     return status;
 }

@@ -9,6 +9,7 @@
 #include "node/base/list.h"
 #include "node/env/env.h"
 #include "node/storage/format.h"
+#include "node/storage/segment/aborts.h"
 #include "node/storage/segment/index.h"
 
 struct segment_writer {
@@ -78,12 +79,6 @@ static inline bool segment_is_empty(const struct segment *s)
 
 /* ---- file operations [worker] ---- */
 
-/* Reads a small file into the empty buffer `content`. Returns ERR_TOO_LARGE if it exceeds `max` bytes. */
-int segment_read_file(struct env *env, const char *path, size_t max, struct bytes *content);
-/* Replaces a small file's content and syncs it. */
-int segment_write_file(struct env *env, const char *path, const struct bytes *content);
-/* Replaces a small file's content without a sync. Use it for files that have a checksum and may be lost. */
-int segment_write_file_lazy(struct env *env, const char *path, const struct bytes *content);
 /* Writes an index file that has only a header. */
 int segment_write_header(struct segment *s, const char *directory, bool syncs);
 /* Appends records to the index file, and syncs it if `syncs` is true. The batches that they describe must be

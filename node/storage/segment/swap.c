@@ -2,6 +2,7 @@
  * steps that must reach the disk in order. */
 #include "node/storage/segment/swap.h"
 #include "node/env/sabotage.h"
+#include "node/storage/small_file.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -62,7 +63,7 @@ int swap_prepare(struct segment *s, const char *directory, struct env_file *file
     format_index_header_encode(&image, &s->header);
     segment_finish_index(s, &image);
     format_segment_path(path, directory, s->header.base_index, ".idx.new");
-    status = segment_write_file(s->env, path, &image);
+    status = small_file_write(s->env, path, &image);
     bytes_close(&image);
     if (status != 0)
         return status;

@@ -4,7 +4,7 @@
 #define STORAGE_SEGMENT_WALKER_H
 
 #include "node/env/env.h"
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 
 struct walker {
     /* Position of the next batch. After an error, the position of the batch that failed. */

@@ -3,7 +3,7 @@
 #include "node/base/file_format.h"
 #include "node/env/sabotage.h"
 #include "node/storage/segment/walker.h"
-#include "node/storage/trace/log_trace.h"
+#include "node/storage/trace/offset_range.h"
 #include "node/storage/trace/trace_filter.h"
 #include "proto/crc32c.h"
 

@@ -17,7 +17,7 @@
 #ifndef STORAGE_WAL_WAL_H
 #define STORAGE_WAL_WAL_H
 
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/wal/wal_format.h"
@@ -80,7 +80,7 @@ struct wal_client;
 struct wal_client_callbacks {
     /* The client may add records to the next frame. If the WAL has become unavailable, it must not. */
     void (*collect)(struct wal_client *client);
-    /* Reports the result for the client's records. After a transient error (transient.h), the client syncs
+    /* Reports the result for the client's records. After a transient error (io_error.h), the client syncs
      * the bytes in its segment instead. */
     void (*synced)(struct wal_client *client, int status);
     /* The client must soon sync its segment, and then call wal_move_pin. Called once for each pin.

@@ -1,6 +1,7 @@
 /* The file operations that create, recycle and remove the WAL's files, as plain files or as regions. A file
  * is filled with zeros once, so a frame's sync has no file system metadata to write. [worker] */
 #include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -46,7 +47,7 @@ static int keep_damaged_region(const struct wal *w, uint64_t number)
     format_segment_path(aside, w->directory, number, ".wal.damaged");
     bytes_init(&content);
     if (wal_file_read_all(w->options.env, path, &content) == 0 && content.size > 0)
-        status = segment_write_file(w->options.env, aside, &content);
+        status = small_file_write(w->options.env, aside, &content);
     bytes_close(&content);
     return status;
 }

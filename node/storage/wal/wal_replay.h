@@ -3,7 +3,7 @@
 #ifndef STORAGE_WAL_WAL_REPLAY_H
 #define STORAGE_WAL_WAL_REPLAY_H
 
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/wal/wal_scan.h"
 
 struct wal_replica {

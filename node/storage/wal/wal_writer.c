@@ -1,8 +1,8 @@
 /* Collects the clients' records into frames, and writes one frame at a time (group commit). */
 #include "node/base/assert.h"
-#include "node/env/sabotage.h"
 #include "node/env/compute.h"
-#include "node/storage/transient.h"
+#include "node/env/sabotage.h"
+#include "node/storage/io_error.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"

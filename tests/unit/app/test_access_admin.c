@@ -4,7 +4,7 @@
 #include "node/service/access/access_admin.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -364,7 +364,7 @@ static void test_changes_are_audited_without_secrets_after_session_has_ended(voi
 
     struct bytes content;
     bytes_init(&content);
-    assert_int_equal(segment_read_file(cluster.env, "/nodes/1/audit.log", 1 << 20, &content), 0);
+    assert_int_equal(small_file_read(cluster.env, "/nodes/1/audit.log", 1 << 20, &content), 0);
     bytes_append(&content, "", 1);
     const char *log = (const char *)content.data;
     static const char *const in_order[] = {

@@ -7,9 +7,10 @@
 #include "node/queue/dedup/id_run.h"
 #include "node/queue/records/side_file.h"
 #include "node/queue/stream/pager_file.h"
-#include "node/storage/address_book.h"
-#include "node/storage/core_dirs.h"
+#include "node/storage/directory/address_book.h"
+#include "node/storage/directory/core_dirs.h"
 #include "node/storage/journal/journal_internal.h"
+#include "node/storage/small_file.h"
 #include "node/storage/trace/trace_file.h"
 #include "node/storage/wal/wal_file.h"
 #include "proto/util/memory.h"
@@ -133,7 +134,7 @@ static int trace_index(void)
     batch_control_encode(&content,
                          &(struct batch_control){.type = BATCH_CONTROL_BARRIER, .index = 1, .term = 1});
     struct trace_source source = {env, directory, &segment, NULL, content.size, BATCH_MAX_SIZE, &job};
-    assert_int_equal(segment_write_file(env, "/data/log", &content), 0);
+    assert_int_equal(small_file_write(env, "/data/log", &content), 0);
     assert_int_equal(env_file_open(env, "/data/log", ENV_READ, &source.batches), 0);
     struct trace_extent extent = trace_file_read(&source, NULL);
     written(trace_file_extend(&source, &extent, 1, content.size));

@@ -2,8 +2,8 @@
 #include "node/app/frontends.h"
 #include "node/config/cores.h"
 #include "node/env/linux/production.h"
-#include "node/storage/core_dirs.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/core_dirs.h"
+#include "node/storage/directory/data_dir.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

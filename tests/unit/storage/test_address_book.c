@@ -1,5 +1,5 @@
 /* Tests the address book's file. */
-#include "node/storage/address_book.h"
+#include "node/storage/directory/address_book.h"
 #include "proto/error.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>

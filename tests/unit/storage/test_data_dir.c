@@ -1,6 +1,6 @@
 /* Tests that a data directory belongs to one node of one cluster, and to one process at a time. */
-#include "node/storage/core_dirs.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/core_dirs.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/inspect/inspect.h"
 #include "node/storage/journal/journal_format.h"
 #include "proto/crc32c.h"

@@ -1,5 +1,5 @@
 /* Tests that the offline inspector reports a log's contents and any corruption. */
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/inspect/inspect.h"
 #include "tests/unit/storage/helper_forge.h"
 #include "tests/unit/storage/helper_log.h"

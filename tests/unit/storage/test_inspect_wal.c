@@ -1,6 +1,6 @@
 /* Tests that the offline inspector reports the WAL's records and corruption, and that it takes the WAL into
  * account when it checks a segment. Each test writes the files of a crashed node with one replica. */
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/inspect/inspect.h"
 #include "proto/crc32c.h"
 #include "tests/unit/storage/helper_files.h"

@@ -5,7 +5,7 @@
 #include "node/config/cores.h"
 #include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
-#include "node/storage/core_dirs.h"
+#include "node/storage/directory/core_dirs.h"
 #include "tests/unit/app/cores/machines.h"
 #include "tests/unit/support/certificates.h"
 #include "tests/unit/support/local_nodes.h"

@@ -6,7 +6,7 @@
 #include "node/env/http_client.h"
 #include "node/service/admin/admin.h"
 #include "node/service/groups/share_queues.h"
-#include "node/storage/segment/segment.h"
+#include "node/storage/small_file.h"
 #include "tests/built_protocols.h"
 #include "tests/unit/app/definitions/fixture.h"
 #if HAS_NATS
@@ -476,7 +476,7 @@ static void test_creation_of_an_exchange_is_audited_with_its_management(void **s
     apply(&admin, "exchanges: {e: {managed-by: other, attribute.other.a: b}}", false);
     sim_run_for(cluster->sim, 2000 * NS_PER_MS);
     snprintf(path, sizeof path, "/nodes/%u/audit.log", at + 1);
-    assert_int_equal(segment_read_file(local_nodes_env(cluster, at), path, 1 << 20, &log), 0);
+    assert_int_equal(small_file_read(local_nodes_env(cluster, at), path, 1 << 20, &log), 0);
     bytes_append(&log, "", 1);
     assert_non_null(strstr((const char *)log.data, "type=direct managed-by=other other.a=b"));
     bytes_close(&log);

@@ -1,4 +1,5 @@
 /* Tests the search for the end of a hole, where further damage is near. */
+#include "node/storage/log/log_holes.h"
 #include "node/storage/recovery/hole.h"
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>

@@ -7,7 +7,7 @@
 // clang-format on
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/journal/journal.h"
 #include "proto/error.h"
 #include "tests/sim/env/env_sim.h"

@@ -3,7 +3,7 @@
 
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
-#include "node/storage/trace/log_trace.h"
+#include "node/storage/log/log_trace.h"
 #include "proto/trace_id.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

@@ -1,6 +1,7 @@
 /* Tests the pace of checkpoints, and relogging. */
-#include "node/storage/core_dirs.h"
+#include "node/storage/directory/core_dirs.h"
 #include "node/storage/inspect/inspect.h"
+#include "node/storage/inspect/vacancy.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/wal/wal_internal.h"
 #include "tests/unit/storage/helper_wal.h"

@@ -1,5 +1,5 @@
 /* Reads and writes the address book. */
-#include "node/storage/address_book.h"
+#include "node/storage/directory/address_book.h"
 #include "node/storage/format.h"
 #include "node/storage/text_file.h"
 #include "proto/error.h"

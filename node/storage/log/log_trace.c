@@ -1,7 +1,7 @@
 /* Runs the jobs that extend and read a log's trace index; see log_trace.h. */
-#include "node/storage/trace/log_trace.h"
-#include "node/env/thresholds.h"
+#include "node/storage/log/log_trace.h"
 #include "node/env/decode_pool.h"
+#include "node/env/thresholds.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/trace/trace_file.h"

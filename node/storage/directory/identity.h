@@ -1,6 +1,6 @@
 /* The identity file of a data directory: human-readable text with a CRC. */
-#ifndef STORAGE_IDENTITY_H
-#define STORAGE_IDENTITY_H
+#ifndef STORAGE_DIRECTORY_IDENTITY_H
+#define STORAGE_DIRECTORY_IDENTITY_H
 
 #include "node/base/feature_level.h"
 #include "node/env/env.h"

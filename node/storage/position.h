@@ -1,8 +1,8 @@
 /* A log position: the byte position of a batch, and the index, offset and term that it must have. Stepping
  * from a known position validates the fields that a batch's CRC does not cover: the base offset must be
  * contiguous, and the leader epoch must equal the current term. */
-#ifndef STORAGE_SEGMENT_POSITION_H
-#define STORAGE_SEGMENT_POSITION_H
+#ifndef STORAGE_POSITION_H
+#define STORAGE_POSITION_H
 
 #include "proto/batch.h"
 

@@ -1,9 +1,9 @@
 /* Opens, locks and validates the data directory, and manages its replica directories. */
-#include "node/storage/data_dir.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/env/corruption.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/storage/identity.h"
+#include "node/storage/directory/identity.h"
 #include "node/storage/journal/journal_format.h"
 #include "proto/directory_advice.h"
 #include "proto/util/memory.h"
@@ -85,25 +85,6 @@ static int data_dir_sync_parent(const struct data_dir *d)
     snprintf(parent, sizeof(parent), "%.*s", (int)size, size > 0 ? d->path : "");
     int status = env_dir_sync(d->env, size > 0 ? parent : ".");
     return status == ERR_PERMISSION ? 0 : status;
-}
-
-const char *data_dir_advice(int status)
-{
-    switch (status) {
-    case ERR_PERMISSION:
-        return ": the user that runs flotillad must be able to write there, and it must not be mounted "
-               "read-only (systemd: ReadWritePaths=)";
-    case ERR_NO_SPACE:
-        return ": free some disk space";
-    case ERR_TOO_MANY_FILES:
-        return ": raise the limit of open files (ulimit -n)";
-    case ERR_NOT_A_FILE:
-        return ": move it away";
-    case ERR_UNSUPPORTED_VERSION:
-        return ": run the version of Flotilla that wrote it";
-    default:
-        return "";
-    }
 }
 
 static int data_dir_check_empty(const struct data_dir *d, const struct error_buffer *c)

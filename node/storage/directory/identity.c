@@ -1,5 +1,5 @@
 /* Reads and writes the identity file. */
-#include "node/storage/identity.h"
+#include "node/storage/directory/identity.h"
 #include "node/env/thresholds.h"
 #include "node/storage/text_file.h"
 #include "proto/crc32c.h"

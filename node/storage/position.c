@@ -1,5 +1,5 @@
 /* Validates a batch against a log position and advances the position. */
-#include "node/storage/segment/position.h"
+#include "node/storage/position.h"
 #include "proto/error.h"
 
 static void position_move(struct log_position *at, const struct batch_header *header)

@@ -5,17 +5,18 @@
  *    <data>/identity.copy       the same; during a join, only the directory id
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
- *    <data>/probe               see disk_probe.h
- *    <data>/reserve             see disk_reserve.h
- *    <data>/wal/                see wal/wal.h
+ *    <data>/probe               see ../disk_probe.h
+ *    <data>/reserve             see ../disk_reserve.h
+ *    <data>/wal/                see ../wal/wal.h
  *    <data>/groups/<Raft group id, 16 hex digits>/   the segments of one replica */
-#ifndef STORAGE_DATA_DIR_H
-#define STORAGE_DATA_DIR_H
+#ifndef STORAGE_DIRECTORY_DATA_DIR_H
+#define STORAGE_DIRECTORY_DATA_DIR_H
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
-#include "node/storage/address_book.h"
-#include "node/storage/identity.h"
+#include "node/storage/directory/address_book.h"
+#include "node/storage/directory/identity.h"
+#include "node/storage/io_error.h"
 
 struct data_dir;
 
@@ -77,9 +78,5 @@ void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req
 /* Calls `each` for every directory under groups/. Used to find replicas that no longer belong on this
  * node. */
 int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data);
-
-/* Returns advice to append to the error message about an unusable file or directory, or "" if there is none
- * for this error. */
-const char *data_dir_advice(int status);
 
 #endif

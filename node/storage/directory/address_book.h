@@ -1,8 +1,8 @@
 /* The address book: the file "addresses" of a data directory. It lists the nodes of the cluster, so that a
  * node can reach the others before it has loaded any metadata. It is human-readable text with a CRC
  * (docs/reference/disk-format.md). */
-#ifndef STORAGE_ADDRESS_BOOK_H
-#define STORAGE_ADDRESS_BOOK_H
+#ifndef STORAGE_DIRECTORY_ADDRESS_BOOK_H
+#define STORAGE_DIRECTORY_ADDRESS_BOOK_H
 
 #include "node/base/id_set.h"
 #include "node/env/env.h"

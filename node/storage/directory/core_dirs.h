@@ -4,10 +4,10 @@
  *    <data>/cores/<core>/   the data directory of a further core
  *
  * A host that has always had one core has neither. All functions block. */
-#ifndef STORAGE_CORE_DIRS_H
-#define STORAGE_CORE_DIRS_H
+#ifndef STORAGE_DIRECTORY_CORE_DIRS_H
+#define STORAGE_DIRECTORY_CORE_DIRS_H
 
-#include "node/storage/identity.h"
+#include "node/storage/directory/identity.h"
 
 void core_dir_path(const char *data_dir, uint32_t core, char out[FORMAT_PATH_MAX]);
 /* Returns a bit for each core above 0 that has a directory, including the cores that no longer run. */
@@ -17,9 +17,6 @@ int core_dirs_check_version(struct env *env, const char *data_dir, char *message
 /* Creates the directory of the core `identity->node_id`, unless it has one. Can be repeated after a crash at
  * any point. Returns 0 or an I/O error, like the next function. */
 int core_dir_create(struct env *env, const char *data_dir, const struct identity *identity);
-/* Returns true if the core's directory has no replica but the metadata log, and no discarded one. A replica
- * that exists only in the WAL counts too. */
-bool core_dir_is_vacant(struct env *env, const char *data_dir, uint32_t core);
 /* Durably removes the directory of a core above 0, which must not be open. */
 int core_dir_remove(struct env *env, const char *data_dir, uint32_t core);
 

@@ -6,16 +6,13 @@
  *
  * All functions run on the event loop. A callback never runs from inside the submitting call, and log_close
  * waits for it. */
-#ifndef STORAGE_TRACE_LOG_TRACE_H
-#define STORAGE_TRACE_LOG_TRACE_H
+#ifndef STORAGE_LOG_LOG_TRACE_H
+#define STORAGE_LOG_LOG_TRACE_H
 
+#include "node/storage/trace/offset_range.h"
 #include "proto/bytes.h"
 
 struct log;
-
-struct offset_range {
-    int64_t first, end; /* `end` is exclusive. */
-};
 
 /* Returns the size of the batches that wait to be indexed, or whose index was not checked since the log was
  * opened. */
