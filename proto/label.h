@@ -6,6 +6,7 @@
 #ifndef PROTO_LABEL_H
 #define PROTO_LABEL_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -27,7 +28,6 @@ struct label_usage {
 };
 /* Adds the label with the setting name `name`. Returns 0, or ERR_INVALID_CONFIG with a reason if the label or
  * the sum exceeds a limit. */
-int label_usage_add(struct label_usage *usage, const char *name, const char *value, char *reason,
-                    size_t reason_size);
+int label_usage_add(struct label_usage *usage, const char *name, const char *value, struct error *error);
 
 #endif

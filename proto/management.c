@@ -53,11 +53,11 @@ void management_describe(const struct management *change, char *text, size_t siz
 
 /* ---- changes ---- */
 
-static __attribute__((format(printf, 3, 4))) int reject(char *reason, size_t size, const char *format, ...)
+static __attribute__((format(printf, 2, 3))) int reject(struct error *error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, size, format, arguments);
+    error_vset(error, ERR_INVALID_CONFIG, format, arguments);
     va_end(arguments);
     return ERR_INVALID_CONFIG;
 }
@@ -69,33 +69,32 @@ static bool is_manager_name(const char *name)
 }
 
 static int check_change(const struct management *stored, const struct management *change, uint32_t allowed,
-                        char *reason, size_t size)
+                        struct error *error)
 {
     char names[RULES_TEXT_SIZE];
     if (change->manager != NULL && !is_manager_name(change->manager))
-        return reject(reason, size, "the manager '%.64s' is invalid; allowed: 1 to %d of a-z 0-9 -",
-                      change->manager, MANAGER_NAME_MAX);
+        return reject(error, "the manager '%.64s' is invalid; allowed: 1 to %d of a-z 0-9 -", change->manager,
+                      MANAGER_NAME_MAX);
     if ((change->rules & ~allowed) != 0)
-        return reject(reason, size, "the rules '%s' are for another kind of object; remove them",
+        return reject(error, "the rules '%s' are for another kind of object; remove them",
                       rules_format(change->rules & ~allowed, names));
     if (change->attribute_count > 2 * ATTRIBUTES_MAX) /* One change can replace all. */
-        return reject(reason, size, "too many attributes; allowed: %d", ATTRIBUTES_MAX);
+        return reject(error, "too many attributes; allowed: %d", ATTRIBUTES_MAX);
     for (size_t i = 0; i < change->attribute_count; i++) {
         const struct queue_setting *a = &change->attributes[i];
         if (a->name[0] == '\0' || strlen(a->name) > ATTRIBUTE_NAME_MAX ||
             (a->value != NULL && strlen(a->value) > ATTRIBUTE_VALUE_MAX))
             return reject(
-                reason, size,
+                error,
                 "the attribute %.64s is invalid; allowed: a name of 1 to %d bytes and a value of up to %d",
                 a->name, ATTRIBUTE_NAME_MAX, ATTRIBUTE_VALUE_MAX);
     }
     if (stored == NULL || (change->manager == NULL && change->rules == 0))
         return 0;
     if (change->manager == NULL)
-        return reject(reason, size, "only a manager can change the rules; name it too");
+        return reject(error, "only a manager can change the rules; name it too");
     if (stored->manager != NULL && !management_is_by(stored, change->manager))
-        return reject(reason, size, "it is managed by %s; delete it first, or use another name",
-                      stored->manager);
+        return reject(error, "it is managed by %s; delete it first, or use another name", stored->manager);
     return 0;
 }
 
@@ -119,11 +118,11 @@ static bool insert(struct merged_management *m, struct queue_setting attribute)
 }
 
 int management_merge(struct merged_management *result, const struct management *stored,
-                     const struct management *change, uint32_t allowed, char *reason, size_t reason_size)
+                     const struct management *change, uint32_t allowed, struct error *error)
 {
     const struct management *source = stored == NULL || change->manager != NULL ? change : stored;
     result->value = (struct management){source->manager, source->rules, result->attributes, 0};
-    int rc = check_change(stored, change, allowed, reason, reason_size);
+    int rc = check_change(stored, change, allowed, error);
     if (rc != 0)
         return rc;
     bool fits = true;
@@ -135,8 +134,7 @@ int management_merge(struct merged_management *result, const struct management *
             fits &= insert(result, change->attributes[i]);
     if (fits && management_bytes(&result->value) <= ATTRIBUTES_BYTES_MAX)
         return 0;
-    return reject(reason, reason_size,
-                  "too many attributes; allowed: %d, with %d bytes in total; remove some first",
+    return reject(error, "too many attributes; allowed: %d, with %d bytes in total; remove some first",
                   ATTRIBUTES_MAX, ATTRIBUTES_BYTES_MAX);
 }
 

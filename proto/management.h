@@ -12,6 +12,7 @@
 #ifndef PROTO_MANAGEMENT_H
 #define PROTO_MANAGEMENT_H
 
+#include "proto/error.h"
 #include "proto/queue/settings.h"
 
 /* The bits are stored, and must not change. docs/reference/managed-objects.md describes each rule. */
@@ -77,7 +78,7 @@ struct merged_management {
 /* Applies a change to `stored`, which is NULL for a new object. `allowed` is one of RULES_OF_*. Returns 0, or
  * ERR_INVALID_CONFIG with a reason. `reason` may be NULL if its size is 0. */
 int management_merge(struct merged_management *result, const struct management *stored,
-                     const struct management *change, uint32_t allowed, char *reason, size_t reason_size);
+                     const struct management *change, uint32_t allowed, struct error *error);
 
 /* ---- rules ---- */
 

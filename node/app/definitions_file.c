@@ -58,16 +58,11 @@ static const char *no_file(void *data, const char *path, const char **format)
     return NULL;
 }
 
-struct report {
-    char *message;
-    size_t size;
-};
-
 static void keep_first_mistake(const struct mistakes *m, size_t line, const char *text)
 {
-    const struct report *report = m->context;
+    struct error *const *error = m->context;
     if (m->count == 1)
-        snprintf(report->message, report->size, "definitions-file %s, line %zu: %s", m->path, line, text);
+        error_set(*error, ERR_INVALID_CONFIG, "definitions-file %s, line %zu: %s", m->path, line, text);
 }
 
 static bool is_world_writable(struct env *env, const char *path)
@@ -93,17 +88,18 @@ static json_t *check_text(const char *text, size_t size, struct mistakes *mistak
     return arguments;
 }
 
-int definitions_file_read(struct env *env, const char *path, struct definitions_file **file, char *message,
-                          size_t message_size)
+int definitions_file_read(struct env *env, const char *path, struct definitions_file **file,
+                          struct error *error)
 {
-    struct mistakes mistakes = {keep_first_mistake, &(struct report){message, message_size}, path, 0};
+    struct mistakes mistakes = {keep_first_mistake, &error, path, 0};
     struct definitions_file *f = *file = memory_zalloc(sizeof(*f));
     struct bytes content = {0};
     int status = small_file_read(env, path, DOCUMENT_BYTES_MAX, &content);
     if (status != 0) {
-        snprintf(message, message_size, "cannot read definitions-file %s: %s", path, error_text(status));
+        error_set(error, ERR_INVALID_CONFIG, "cannot read definitions-file %s: %s", path, error_text(status));
     } else if (is_world_writable(env, path)) {
-        snprintf(message, message_size, "definitions-file %s: every user may change it; run chmod o-w", path);
+        error_set(error, ERR_INVALID_CONFIG, "definitions-file %s: every user may change it; run chmod o-w",
+                  path);
     } else {
         unsigned char digest[DIGEST_LENGTH / 2];
         const char *text = content.size > 0 ? (const char *)content.data : "";

@@ -9,12 +9,13 @@
 
 #include "node/monitor/monitoring.h"
 #include "node/service/service.h"
+#include "proto/error.h"
 
 struct definitions_file;
 
 /* Reads and checks the file. Returns 0, or ERR_INVALID_CONFIG and a message. */
-int definitions_file_read(struct env *env, const char *path, struct definitions_file **file, char *message,
-                          size_t message_size);
+int definitions_file_read(struct env *env, const char *path, struct definitions_file **file,
+                          struct error *error);
 /* `has_just_switched` is true if this start of the node is the first one on restored data. */
 void definitions_file_start(struct definitions_file *file, const struct monitoring *monitoring,
                             bool has_just_switched);

@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MESSAGE_SIZE = 1500, RETRY_S = 10 };
+enum { RETRY_S = 10 };
 
 enum core_state { CORE_IDLE, CORE_STARTING, CORE_RUNNING, CORE_STOPPING, CORE_DRAINED, CORE_CLOSING };
 
@@ -53,8 +53,7 @@ struct core {
     struct core_start *start;
     bool is_stop_planned, awaits_others;
     atomic_bool is_reload_pending;
-    int status;
-    char message[MESSAGE_SIZE];
+    struct error error;
 };
 
 struct host {
@@ -97,13 +96,13 @@ static void report(struct core *core, struct env_post *post, void (*cb)(struct e
 
 /* ---- reports, on the loop of core 0 ---- */
 
-static void fail(struct host *h, int status, const char *message)
+static void fail(struct host *h, const struct error *error)
 {
     if (h->has_failed)
         return;
     h->has_failed = true;
     if (h->callbacks->fatal != NULL)
-        h->callbacks->fatal(h->data, status, message);
+        h->callbacks->fatal(h->data, error->code, error_describe(error));
 }
 
 static void on_retry(struct env_timer *timer)
@@ -121,7 +120,7 @@ static void wait_for_space(struct core *core)
     if (core->host->stopped != NULL)
         return;
     LOG(first->node->logger, LOG_WARN, "a core cannot start on a full disk, will try again", "reason=%s",
-        logger_quote(quoted, sizeof quoted, core->message));
+        logger_quote(quoted, sizeof quoted, error_describe(&core->error)));
     env_timer_start(first->env, &core->retry, RETRY_S * NS_PER_S, on_retry);
 }
 
@@ -130,12 +129,12 @@ static void on_failure_report(struct env_post *post)
     struct core *core = container_of(post, struct core, failure);
     core->has_failed = true;
     /* All cores retire together. Core 0 ends the process when it has recorded that. */
-    if (core->index > 0 && core->status == ERR_NODE_RETIRED)
+    if (core->index > 0 && core->error.code == ERR_NODE_RETIRED)
         review(core->host);
-    else if (core->state == CORE_STARTING && core->status == ERR_NO_SPACE)
+    else if (core->state == CORE_STARTING && core->error.code == ERR_NO_SPACE)
         wait_for_space(core);
     else
-        fail(core->host, core->status, core->message);
+        fail(core->host, &core->error);
 }
 
 static void enter(struct core *core, enum core_state state)
@@ -192,11 +191,9 @@ static void on_stopped_report(struct env_post *post)
 static void on_node_fatal(void *data, int status, const char *message)
 {
     struct core *core = data;
-    core->status = status;
-    if (core->index == 0)
-        snprintf(core->message, sizeof core->message, "%s", message);
-    else
-        snprintf(core->message, sizeof core->message, "core %" PRIu32 ": %.1400s", core->index, message);
+    error_set(&core->error, status, "%s", message);
+    if (core->index > 0)
+        error_wrap(&core->error, "core %" PRIu32, core->index);
     report(core, &core->failure, on_failure_report);
 }
 
@@ -239,20 +236,20 @@ static void on_start_order(struct env_post *post)
     struct core *core = container_of(post, struct core, order);
     struct core_start *start = core->start;
     struct node *n = NULL;
-    char message[MESSAGE_SIZE] = "";
+    struct error error = {0};
     int rv = core_dir_create(core->env, core->host->config.data_dir, &start->identity);
     if (rv != 0)
-        snprintf(message, sizeof message, "cannot create %s: %s%s", start->config.data_dir, error_text(rv),
-                 data_dir_advice(rv));
+        error_set(&error, rv, "cannot create %s: %s%s", start->config.data_dir, error_text(rv),
+                  data_dir_advice(rv));
     else
-        rv = node_open(core->env, &start->config, core->host->siblings, &n, message, sizeof message);
+        rv = node_open(core->env, &start->config, core->host->siblings, &n, &error);
     free(start);
     if (rv == 0) {
         adopt_node(core, n);
         report(core, &core->report, on_started_report);
         return;
     }
-    on_node_fatal(core, rv, message);
+    on_node_fatal(core, rv, error_describe(&error));
     if (n != NULL)
         node_stop(n, false, on_start_aborted, core);
     else
@@ -316,18 +313,17 @@ static struct core_start *describe_start(const struct host *h, uint32_t index)
 }
 
 /* Returns 0, or an error and a message. */
-static int start_core(struct host *h, uint32_t index, char message[MESSAGE_SIZE])
+static int start_core(struct host *h, uint32_t index, struct error *error)
 {
     struct core *core = h->cores[index] != NULL ? h->cores[index] : add_core(h, index);
-    int rv = config_check_cores(&h->config, index + 1, message, MESSAGE_SIZE);
+    int rv = config_check_cores(&h->config, index + 1, error);
     if (rv != 0)
         return rv;
     if (core->env == NULL && (core->env = h->callbacks->open_loop(h->data, index)) == NULL) {
-        snprintf(message, MESSAGE_SIZE,
-                 "cannot start the thread of core %" PRIu32
-                 "; raise the limit of threads (ulimit -u, TasksMax=)",
-                 index);
-        return ERR_OVERLOADED;
+        return error_set(error, ERR_OVERLOADED,
+                         "cannot start the thread of core %" PRIu32
+                         "; raise the limit of threads (ulimit -u, TasksMax=)",
+                         index);
     }
     core->start = describe_start(h, index);
     core->state = CORE_STARTING;
@@ -421,16 +417,16 @@ static void continue_stop(struct host *h)
 static void follow_members(struct host *h)
 {
     const struct node *first = h->cores[0]->node;
-    char message[MESSAGE_SIZE];
+    struct error error;
     if (h->has_failed || first->stopping || first->cluster == NULL)
         return;
     for (uint32_t i = 1; i < HOST_CORES_MAX; i++) {
         struct core *core = h->cores[i];
         enum core_state state = core != NULL ? core->state : CORE_IDLE;
         bool should_run = i < h->listed_count && (core == NULL || !core->has_failed);
-        int rv = should_run && state == CORE_IDLE ? start_core(h, i, message) : 0;
+        int rv = should_run && state == CORE_IDLE ? start_core(h, i, &error) : 0;
         if (rv != 0) {
-            fail(h, rv, message);
+            fail(h, &error);
             return;
         }
         if (!should_run && state == CORE_RUNNING)
@@ -454,7 +450,7 @@ static void review(struct host *h)
 static void on_cores_changed(void *data, uint32_t count)
 {
     struct host *h = data;
-    char message[MESSAGE_SIZE];
+    struct error error;
     /* Core 0 may have adopted another id since its start. */
     memcpy(h->config.cluster_id, h->cores[0]->node->config.cluster_id, sizeof h->config.cluster_id);
     h->listed_count = count;
@@ -463,8 +459,8 @@ static void on_cores_changed(void *data, uint32_t count)
         return;
     /* A host that has just joined learns the size of the cluster only now. */
     unsigned cluster_cores = cluster_peer_count(h->cores[0]->node->cluster);
-    if (config_check_links(&h->config, cluster_cores, message, sizeof message) != 0)
-        fail(h, ERR_INVALID_CONFIG, message);
+    if (config_check_links(&h->config, cluster_cores, &error) != 0)
+        fail(h, &error);
     discard_removed_cores(h);
     follow_members(h);
 }
@@ -493,16 +489,16 @@ static void record_cores(const struct host *h, struct node *n)
             error_name(status));
 }
 
-static int start_first(struct host *h, struct env *env, char *message, size_t message_size)
+static int start_first(struct host *h, struct env *env, struct error *error)
 {
     struct node *n;
     struct identity identity;
     bool is_new =
         h->config.cores > 1 && data_dir_read_identity(env, h->config.data_dir, &identity) == ERR_NOT_FOUND;
-    int rv = node_open(env, &h->config, h->siblings, &n, message, message_size);
+    int rv = node_open(env, &h->config, h->siblings, &n, error);
     /* The cluster must not add a core that cannot start. Core 0 has not registered the number yet. */
     for (uint32_t i = 1; rv == 0 && i < h->config.core_count; i++)
-        rv = listeners_check_ports(env, &h->config, i, message, message_size);
+        rv = listeners_check_ports(env, &h->config, i, error);
     /* After a failed first start, the next one would find an existing directory, and use one core. */
     if (rv == 0 || (is_new && n->data_dir != NULL))
         record_cores(h, n);
@@ -528,7 +524,7 @@ static int start_first(struct host *h, struct env *env, char *message, size_t me
 }
 
 int host_start(struct env *env, const struct node_config *config, const struct host_callbacks *callbacks,
-               void *data, struct host **host, char *message, size_t message_size)
+               void *data, struct host **host, struct error *error)
 {
     struct host *h = memory_zalloc(sizeof *h);
     h->config = *config;
@@ -536,13 +532,13 @@ int host_start(struct env *env, const struct node_config *config, const struct h
     h->siblings = rpc_siblings_create(env);
     h->callbacks = callbacks;
     h->data = data;
-    int rv = config_complete(&h->config, message, message_size);
+    int rv = config_complete(&h->config, error);
     if (rv == 0)
-        rv = config_choose_cores(env, &h->config, 1, message, message_size);
+        rv = config_choose_cores(env, &h->config, 1, error);
     if (rv == 0 && h->config.core_count > 1)
         h->config.host = host_shared_create(env, &h->config);
     if (rv == 0)
-        rv = start_first(h, env, message, message_size);
+        rv = start_first(h, env, error);
     if (rv != 0) {
         destroy(h);
         return rv;

@@ -10,6 +10,7 @@
 #define APP_HOST_H
 
 #include "node/app/node.h"
+#include "proto/error.h"
 
 struct host;
 
@@ -37,7 +38,7 @@ struct host_callbacks {
  * `config->cores` is a number (config/cores.h); 0 means 1. A new host with the setting `join` must complete
  * node_join_start first. `callbacks` must outlive the host. */
 int host_start(struct env *env, const struct node_config *config, const struct host_callbacks *callbacks,
-               void *data, struct host **host, char *message, size_t message_size);
+               void *data, struct host **host, struct error *error);
 /* Stops all nodes concurrently, as node_stop does. `stopped` is called after the host has been freed. */
 void host_stop(struct host *h, bool planned, void (*stopped)(void *data), void *data);
 /* Calls node_reload on every core. */

@@ -96,8 +96,7 @@ static bool is_world_writable(struct env *env, const char *path)
     return (permissions & S_IWOTH) != 0;
 }
 
-int initial_users_read(struct initial_users *users, struct env *env, const char *path, char *message,
-                       size_t message_size)
+int initial_users_read(struct initial_users *users, struct env *env, const char *path, struct error *error)
 {
     struct bytes content;
     unsigned number = 0;
@@ -107,14 +106,15 @@ int initial_users_read(struct initial_users *users, struct env *env, const char 
     const char *fault = status == 0 ? parse(users, (char *)content.data, content.size, &number) : NULL;
     bytes_close(&content);
     if (status != 0)
-        snprintf(message, message_size, "cannot read initial-users-file %s: %s", path, error_text(status));
+        error_set(error, ERR_INVALID_CONFIG, "cannot read initial-users-file %s: %s", path,
+                  error_text(status));
     else if (is_world_writable(env, path))
-        snprintf(message, message_size, "initial-users-file %s: " WORLD_WRITABLE_REASON, path);
+        error_set(error, ERR_INVALID_CONFIG, "initial-users-file %s: " WORLD_WRITABLE_REASON, path);
     else if (fault != NULL)
-        snprintf(message, message_size, "initial-users-file %s, line %u: %s", path, number, fault);
+        error_set(error, ERR_INVALID_CONFIG, "initial-users-file %s, line %u: %s", path, number, fault);
     else if (users->count == 0)
-        snprintf(message, message_size, "initial-users-file %s has no users; add one or remove the setting",
-                 path);
+        error_set(error, ERR_INVALID_CONFIG,
+                  "initial-users-file %s has no users; add one or remove the setting", path);
     else
         return 0;
     return ERR_INVALID_CONFIG;

@@ -7,6 +7,7 @@
 
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/env.h"
+#include "proto/error.h"
 
 enum { INITIAL_USERS_MAX = 100 };
 
@@ -18,8 +19,7 @@ struct initial_users {
 /* Fills `users`, which must be zeroed and must be closed even after an error. Returns 0, or
  * ERR_INVALID_CONFIG and a message with the file, the line number and the reason. The message contains
  * nothing from the file, because a malformed line may hold a password. */
-int initial_users_read(struct initial_users *users, struct env *env, const char *path, char *message,
-                       size_t message_size);
+int initial_users_read(struct initial_users *users, struct env *env, const char *path, struct error *error);
 void initial_users_close(struct initial_users *users);
 
 #endif

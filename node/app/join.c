@@ -52,7 +52,7 @@ struct node_join {
     uint64_t backoff_ms;
     struct env_timer timer;
 
-    char message[1400];
+    struct error error;
     void (*cb)(void *data, int status, const char *message);
     void *data;
 };
@@ -70,13 +70,12 @@ static void release(struct node_join *j)
 
 static void finish(struct node_join *j, int status)
 {
-    char message[sizeof j->message];
+    const struct error error = j->error;
     void (*cb)(void *data, int status, const char *message) = j->cb;
     void *data = j->data;
-    memcpy(message, j->message, sizeof message);
     release(j);
     free(j);
-    cb(data, status, message);
+    cb(data, status, error_describe(&error));
 }
 
 static const char *contact_address(const struct node_join *j, char text[ADDRESS_TEXT_SIZE])
@@ -103,11 +102,10 @@ static int store_addresses(struct node_join *j, const Flotilla__JoinResponse *r)
     for (size_t i = 0; i < r->n_members; i++) {
         const Flotilla__JoinMember *member = r->members[i];
         struct address address;
-        char reason[160];
         /* A node that is left out here is added when it connects, or from the metadata. */
         if (member->node_id != 0 && address_book_find(&book, member->node_id) == NULL &&
-            address_parse(member->peer_address, &address, reason, sizeof reason) == 0 &&
-            address.host[0] != '\0' && address.port != 0)
+            address_parse(member->peer_address, &address, NULL) == 0 && address.host[0] != '\0' &&
+            address.port != 0)
             address_book_add(&book, member->node_id, address.host, address.port, member->address_version);
     }
     int rv = address_book_write(j->env, j->config.data_dir, &book);
@@ -123,8 +121,8 @@ static int store_response(struct node_join *j, const Flotilla__JoinResponse *r)
     if (rv == 0)
         rv = data_dir_complete_join(j->data_dir, &identity);
     if (rv != 0)
-        snprintf(j->message, sizeof j->message, "cannot record the join in %s: %s%s", j->config.data_dir,
-                 error_text(rv), data_dir_advice(rv));
+        error_set(&j->error, rv, "cannot record the join in %s: %s%s", j->config.data_dir, error_text(rv),
+                  data_dir_advice(rv));
     else
         LOG(j->logger, LOG_INFO, "joined the cluster", "node_id=%" PRIu32 " cluster=%s nodes=%zu", r->node_id,
             r->cluster_id, r->n_members + 1);
@@ -189,11 +187,9 @@ static void log_retry(struct node_join *j, int status, const char *reason)
 static int handle_failure(struct node_join *j, enum failure failure, int status, const char *reason)
 {
     char address[ADDRESS_TEXT_SIZE];
-    if (!may_retry(j, failure)) {
-        snprintf(j->message, sizeof j->message, "cannot join through %s: %.500s", contact_address(j, address),
-                 reason);
-        return status;
-    }
+    if (!may_retry(j, failure))
+        return error_set(&j->error, status, "cannot join through %s: %.500s", contact_address(j, address),
+                         reason);
     log_retry(j, status, reason);
     env_timer_start(j->env, &j->timer, j->backoff_ms * NS_PER_MS, send_request);
     j->current = (j->current + 1) % j->config.join_count;
@@ -263,20 +259,21 @@ static void describe_self(struct node_join *j)
     j->header.max_feature_level = env_max_feature_level(j->env);
 }
 
-static int prepare(struct node_join *j, char *message, size_t message_size)
+static int prepare(struct node_join *j, struct error *error)
 {
-    int rv = config_complete(&j->config, message, message_size);
+    int rv = config_complete(&j->config, error);
     if (rv == 0)
-        rv = config_identify(j->env, &j->config, message, message_size);
+        rv = config_identify(j->env, &j->config, error);
     if (rv == 0)
-        rv = core_budget_check(&j->config, env_memory_bytes(j->env), message, message_size);
+        rv = core_budget_check(&j->config, env_memory_bytes(j->env), error);
     if (rv == 0)
-        rv = keyring_open(j->env, j->logger, &j->metrics, &j->config, &j->keyring, message, message_size);
+        rv = keyring_open(j->env, j->logger, &j->metrics, &j->config, &j->keyring, error);
     if (rv == 0)
-        rv = data_dir_open_to_join(j->env, j->config.data_dir, &j->data_dir, message, message_size);
+        rv = data_dir_open_to_join(j->env, j->config.data_dir, &j->data_dir, error->message,
+                                   sizeof error->message);
     /* A node that could not start afterwards would stay in the cluster as a node that is down. */
     for (uint32_t core = 0; rv == 0 && (core == 0 || core < j->config.cores); core++)
-        rv = listeners_check_ports(j->env, &j->config, core, message, message_size);
+        rv = listeners_check_ports(j->env, &j->config, core, error);
     return rv;
 }
 
@@ -293,8 +290,7 @@ bool node_must_join(struct env *env, const struct node_config *config)
 }
 
 int node_join_start(struct env *env, const struct node_config *config, struct node_join **join,
-                    void (*cb)(void *data, int status, const char *message), void *data, char *message,
-                    size_t message_size)
+                    void (*cb)(void *data, int status, const char *message), void *data, struct error *error)
 {
     struct node_join *j = memory_zalloc(sizeof *j);
     j->env = env;
@@ -304,7 +300,7 @@ int node_join_start(struct env *env, const struct node_config *config, struct no
     j->cb = cb;
     j->data = data;
     metrics_init(&j->metrics);
-    int rv = prepare(j, message, message_size);
+    int rv = prepare(j, error);
     if (rv != 0) {
         release(j);
         free(j);

@@ -18,8 +18,7 @@ bool node_must_join(struct env *env, const struct node_config *config);
  * copied. Returns an error and a message for the operator, or 0 and later calls `cb` exactly once, after
  * `*join` has been freed: with 0, with ERR_CANCELED, or with the error and message of a rejection. */
 int node_join_start(struct env *env, const struct node_config *config, struct node_join **join,
-                    void (*cb)(void *data, int status, const char *message), void *data, char *message,
-                    size_t message_size);
+                    void (*cb)(void *data, int status, const char *message), void *data, struct error *error);
 /* Ends the join soon. The cluster may have admitted the node already; the next start then completes the join.
  * The callback still runs. */
 void node_join_cancel(struct node_join *join);

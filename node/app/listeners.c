@@ -17,8 +17,8 @@
 
 /* ---- opening ---- */
 
-int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
-                             size_t message_size)
+int listeners_report_failure(const char *label, const char *host, uint16_t port, int status,
+                             struct error *error)
 {
     char address[ADDRESS_TEXT_SIZE];
     const char *hint =
@@ -26,9 +26,8 @@ int listeners_report_failure(const char *label, const char *host, uint16_t port,
         : status == ERR_PERMISSION   ? "ports below 1024 need privileges; choose another"
         : status == ERR_TLS          ? "GnuTLS rejects tls-cert-file or tls-key-file, as logged above"
                             : "listen-host, or the listener's own host, must be an address of this machine";
-    snprintf(message, message_size, "can't listen on %s (%s): %s: %s", address_format(host, port, address),
-             label, error_text(status), hint);
-    return status;
+    return error_set(error, status, "can't listen on %s (%s): %s: %s", address_format(host, port, address),
+                     label, error_text(status), hint);
 }
 
 static void on_unexpected_connection(void *data, struct env_stream *stream)
@@ -37,40 +36,37 @@ static void on_unexpected_connection(void *data, struct env_stream *stream)
     env_stream_close(stream, NULL, NULL);
 }
 
-static int check_port(struct env *env, const char *label, const char *host, uint16_t port, char *message,
-                      size_t message_size)
+static int check_port(struct env *env, const char *label, const char *host, uint16_t port,
+                      struct error *error)
 {
     struct env_listener *listener;
     int rv = env_listen(env, host, port, &listener, on_unexpected_connection, NULL);
     if (rv != 0)
-        return listeners_report_failure(label, host, port, rv, message, message_size);
+        return listeners_report_failure(label, host, port, rv, error);
     env_listener_close(listener);
     return 0;
 }
 
 int listeners_check_ports(struct env *env, const struct node_config *host_config, uint32_t core,
-                          char *message, size_t message_size)
+                          struct error *error)
 {
     struct node_config *config = memory_alloc(sizeof *config);
     struct listener_list list;
-    char label[LISTENER_LABEL_SIZE], reason[512];
+    char label[LISTENER_LABEL_SIZE];
     config_of_core(host_config, core, config);
     config_listeners(config, &list);
-    int rv =
-        check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, reason, sizeof reason);
+    int rv = check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, error);
     for (unsigned i = 0; rv == 0 && i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
         if (core == 0 || l->advertised.redirects)
             rv = check_port(env, config_listener_label(config, &l->advertised, label), l->bind.host,
-                            l->bind.port, reason, sizeof reason);
+                            l->bind.port, error);
     }
     free(config);
-    if (rv != 0 && core == 0)
-        snprintf(message, message_size, "%s", reason);
-    else if (rv != 0)
-        snprintf(message, message_size,
-                 "core %u, whose ports are the configured ones plus %u, %s, or lower cores", core, core,
-                 reason);
+
+    if (rv != 0 && core > 0)
+        error_set(error, rv, "core %u, whose ports are the configured ones plus %u, %s, or lower cores", core,
+                  core, error_describe(error));
     return rv;
 }
 
@@ -160,7 +156,7 @@ static int open_listener(struct node *n, unsigned index, uint16_t *port)
                                                                    : listen_http(n, slot, l, port);
 }
 
-int listeners_open(struct node *n, char *message, size_t message_size)
+int listeners_open(struct node *n, struct error *error)
 {
     config_listeners(&n->config, &n->listeners);
     if (n->config.host != NULL)
@@ -176,7 +172,7 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         int rv = open_listener(n, i, &port);
         if (rv != 0)
             return listeners_report_failure(config_listener_label(&n->config, &l->advertised, label),
-                                            l->bind.host, l->bind.port, rv, message, message_size);
+                                            l->bind.host, l->bind.port, rv, error);
         l->bind.port = n->bound_ports[i] = port;
         if (l->advertised.address.port == 0)
             l->advertised.address.port = port;

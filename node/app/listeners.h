@@ -11,7 +11,7 @@ struct node;
 
 /* Opens every configured listener and fills n->listeners with the ports in use. Returns 0, or an error and a
  * message; node_stop then closes the listeners that were opened. */
-int listeners_open(struct node *n, char *message, size_t message_size);
+int listeners_open(struct node *n, struct error *error);
 /* Ends the node's part in the ports that the cores share, once its listeners and connections are closed. */
 void listeners_leave_host(struct node *n, void (*left)(void *data));
 /* Sets the client addresses in `self`, which then points into `n`. */
@@ -20,11 +20,11 @@ void listeners_describe(struct node *n, Flotilla__NodeRecord *self);
 void listeners_log(const struct node *n);
 /* Writes the error message for a port that cannot be bound, and returns `status`. `label` is the name of the
  * setting. */
-int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
-                             size_t message_size);
+int listeners_report_failure(const char *label, const char *host, uint16_t port, int status,
+                             struct error *error);
 /* Checks that a core of the host could bind its peer port and its own listeners now. Returns 0, or an error
  * and a message. */
 int listeners_check_ports(struct env *env, const struct node_config *host_config, uint32_t core,
-                          char *message, size_t message_size);
+                          struct error *error);
 
 #endif

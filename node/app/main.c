@@ -294,10 +294,10 @@ static void start_host(struct daemon *d)
                                                     .node_stopping = on_node_stopping,
                                                     .started = on_started,
                                                     .fatal = on_fatal};
-    char message[1024];
-    int rv = host_start(d->env, d->config, &callbacks, d, &d->host, message, sizeof(message));
+    struct error error;
+    int rv = host_start(d->env, d->config, &callbacks, d, &d->host, &error);
     if (rv != 0)
-        report_not_started(d, rv, message);
+        report_not_started(d, rv, error_describe(&error));
 }
 
 static void on_joined(void *data, int status, const char *message)
@@ -312,10 +312,10 @@ static void on_joined(void *data, int status, const char *message)
 /* Returns true if the node has joined and should start. */
 static bool join(struct daemon *d)
 {
-    char message[1024];
-    int rv = node_join_start(d->env, d->config, &d->join, on_joined, d, message, sizeof(message));
+    struct error error;
+    int rv = node_join_start(d->env, d->config, &d->join, on_joined, d, &error);
     if (rv != 0) {
-        report_not_started(d, rv, message);
+        report_not_started(d, rv, error_describe(&error));
         return false;
     }
     handle_signals(d);
@@ -347,11 +347,11 @@ static void serve(struct daemon *d)
 static int run(struct node_config *config)
 {
     struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
-    char message[1024];
+    struct error error;
     uint32_t cpus = posix_usable_cpus();
     d.suggested_cores = config->cores == 0 ? config_auto_cores(d.env, config, cpus) : 0;
-    if (config_choose_cores(d.env, config, cpus, message, sizeof(message)) != 0) {
-        log_output_fatal("flotillad: %s\n", message);
+    if (config_choose_cores(d.env, config, cpus, &error) != 0) {
+        log_output_fatal("flotillad: %s\n", error_describe(&error));
         d.status = EXIT_CONFIGURATION;
     } else if (!prepare_file_limit(config)) { /* The minimum depends on the cores. */
         d.status = EXIT_NOT_STARTED;
@@ -392,12 +392,13 @@ static int repair(const struct node_config *config)
     }
 
     struct env *env = env_uv_create(0);
-    char message[2048];
-    int rv = repair_command_run(env, config, config->repair, message, sizeof(message));
+    char report[REPAIR_REPORT_SIZE];
+    struct error error;
+    int rv = repair_command_run(env, config, config->repair, report, &error);
     if (rv == 0)
-        printf("flotillad: %s\n", message);
+        printf("flotillad: %s\n", report);
     else
-        log_output_fatal("flotillad: %s\n", message);
+        log_output_fatal("flotillad: %s\n", error_describe(&error));
     env_destroy(env);
     return rv == 0 ? EXIT_STOPPED : EXIT_NOT_STARTED;
 }
@@ -466,10 +467,10 @@ static bool has_misplaced_file(const struct node_config *c)
 static int run_command(int argc, char **argv)
 {
     struct node_config config;
-    char message[1024];
+    struct error error;
     json_set_alloc_funcs(malloc, wipe_and_free);
-    if (config_load(&config, &built_protocols, argc, argv, environ, message, sizeof(message)) != 0) {
-        log_output_fatal("flotillad: %s\n", message);
+    if (config_load(&config, &built_protocols, argc, argv, environ, &error) != 0) {
+        log_output_fatal("flotillad: %s\n", error_describe(&error));
         return EXIT_CONFIGURATION;
     }
     config.console = console_files;

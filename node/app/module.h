@@ -4,11 +4,10 @@
 
 #include "node/app/node_internal.h"
 
-/* A start function returns 0, or an error and a message for the operator. */
+/* A start function returns 0, or a code and an error for the operator. `error` is never NULL. */
 struct module_start {
     struct node *node;
-    char *message;
-    size_t message_size;
+    struct error *error;
 };
 
 /* Every function is optional. A module is stopped and freed if its start was attempted, even in vain. A row

@@ -24,7 +24,7 @@
 static int open_keyring(struct module_start *s)
 {
     struct node *n = s->node;
-    return keyring_open(n->env, n->logger, &n->metrics, &n->config, &n->keyring, s->message, s->message_size);
+    return keyring_open(n->env, n->logger, &n->metrics, &n->config, &n->keyring, s->error);
 }
 
 static void free_keyring(struct node *n)
@@ -38,7 +38,7 @@ static int read_initial_users(struct module_start *s)
     const char *path = n->config.security.initial_users_file;
     return path[0] == '\0' || !node_is_first_core(n)
                ? 0
-               : initial_users_read(&n->initial_users, n->env, path, s->message, s->message_size);
+               : initial_users_read(&n->initial_users, n->env, path, s->error);
 }
 
 static void free_initial_users(struct node *n)
@@ -52,7 +52,7 @@ static int read_definitions(struct module_start *s)
     const char *path = n->config.definitions_file;
     return path[0] == '\0' || !node_is_first_core(n)
                ? 0
-               : definitions_file_read(n->env, path, &n->definitions_file, s->message, s->message_size);
+               : definitions_file_read(n->env, path, &n->definitions_file, s->error);
 }
 
 static void free_definitions(struct node *n)
@@ -71,11 +71,11 @@ static int open_data_dir(struct module_start *s)
 {
     struct node *n = s->node;
     int rv = data_dir_open(n->env, n->config.data_dir, n->config.node_id, n->config.cluster_id, &n->data_dir,
-                           s->message, s->message_size);
-    if (rv == 0 && s->message[0] != '\0') {
+                           s->error->message, sizeof s->error->message);
+    if (rv == 0 && s->error->message[0] != '\0') {
         char quoted[300];
         LOG(n->logger, LOG_WARN, "the data directory has been repaired", "reason=%s",
-            logger_quote(quoted, sizeof quoted, s->message));
+            logger_quote(quoted, sizeof quoted, s->error->message));
     }
     return rv;
 }
@@ -88,9 +88,8 @@ static int adopt_cluster_id(struct module_start *s)
 
     int rv = adoption_complete(n);
     if (rv != 0) {
-        snprintf(s->message, s->message_size, "cannot record the cluster id in %s: %s%s", n->config.data_dir,
-                 error_text(rv), data_dir_advice(rv));
-        return rv;
+        return error_set(s->error, rv, "cannot record the cluster id in %s: %s%s", n->config.data_dir,
+                         error_text(rv), data_dir_advice(rv));
     }
     data_dir_close(n->data_dir);
     n->data_dir = NULL;
@@ -108,7 +107,8 @@ static int open_staging(struct module_start *s)
     struct node *n = s->node;
     struct rpc_restore order = n->switch_order;
     n->switch_order = (struct rpc_restore){0};
-    return staging_open(n->env, n->config.data_dir, order, &n->staging, s->message, s->message_size);
+    return staging_open(n->env, n->config.data_dir, order, &n->staging, s->error->message,
+                        sizeof s->error->message);
 }
 
 /* A corrupt address book is no reason to stop: the other nodes connect to this one, and the metadata lists
@@ -119,7 +119,7 @@ static int read_address_book(struct module_start *s)
     int rv = address_book_read(n->env, n->config.data_dir, &n->addresses);
     n->has_addresses = rv != ERR_NOT_FOUND;
     if (id_set_has(&n->addresses.retired, n->config.node_id)) {
-        node_explain_retirement(n, "its data directory records this", s->message, s->message_size);
+        node_explain_retirement(n, "its data directory records this", s->error);
         return ERR_NODE_RETIRED;
     }
     if (rv == ERR_CORRUPT) {
@@ -128,9 +128,8 @@ static int read_address_book(struct module_start *s)
     }
     if (rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT)
         return 0;
-    snprintf(s->message, s->message_size, "cannot read %s/addresses: %s%s", n->config.data_dir,
-             error_text(rv), data_dir_advice(rv));
-    return rv;
+    return error_set(s->error, rv, "cannot read %s/addresses: %s%s", n->config.data_dir, error_text(rv),
+                     data_dir_advice(rv));
 }
 
 /* Runs before the journal opens, which may need the space of the reserve file. */
@@ -179,7 +178,7 @@ static int divide_files(struct module_start *s)
 static int open_audit_log(struct module_start *s)
 {
     struct node *n = s->node;
-    return audit_open(n->env, n->logger, &n->metrics, &n->config, &n->audit, s->message, s->message_size);
+    return audit_open(n->env, n->logger, &n->metrics, &n->config, &n->audit, s->error);
 }
 
 static void stop_audit_log(struct node *n)
@@ -190,7 +189,7 @@ static void stop_audit_log(struct node *n)
 static int open_oauth(struct module_start *s)
 {
     struct node *n = s->node;
-    return oauth_open(n->env, n->logger, &n->metrics, &n->config, &n->oauth, s->message, s->message_size);
+    return oauth_open(n->env, n->logger, &n->metrics, &n->config, &n->oauth, s->error);
 }
 
 static void stop_oauth(struct node *n)
@@ -226,7 +225,7 @@ static int listen_clients(struct module_start *s)
                                 .admin_max = n->files.admin_connections};
     server_init(&n->server, built_frontends);
     n->server_open = true;
-    return listeners_open(n, s->message, s->message_size);
+    return listeners_open(n, s->error);
 }
 
 static int open_bucket(struct module_start *s)
@@ -234,15 +233,17 @@ static int open_bucket(struct module_start *s)
     struct node *n = s->node;
     const struct bucket_options options = {n->env, n->logger, &n->metrics, n->config.archive.url,
                                            &n->config.archive};
-    return options.url[0] == '\0' ? 0
-                                  : bucket_open(&options, &n->service.bucket, s->message, s->message_size);
+    return options.url[0] == '\0'
+               ? 0
+               : bucket_open(&options, &n->service.bucket, s->error->message, sizeof s->error->message);
 }
 
 static int check_remote_location(struct module_start *s)
 {
     struct node *n = s->node;
     struct location_access access = location_access_of(&n->config.archive, n->service.bucket);
-    return location_file_check(n->env, n->config.data_dir, &access, s->message, s->message_size);
+    return location_file_check(n->env, n->config.data_dir, &access, s->error->message,
+                               sizeof s->error->message);
 }
 
 static void close_bucket(struct node *n)
@@ -280,7 +281,7 @@ static int open_journal(struct module_start *s)
                                             .durable = node_on_journal_durable,
                                             .failed = node_on_journal_failed,
                                             .data = n};
-    int rv = journal_open(&options, &n->journal, s->message, s->message_size);
+    int rv = journal_open(&options, &n->journal, s->error->message, sizeof s->error->message);
     if (rv == 0)
         journal_stagger(n->journal, core_of_node(n->config.node_id), n->config.core_count);
     return rv;
@@ -309,7 +310,7 @@ static int open_wal(struct module_start *s)
                                         .core = core_of_node(n->config.node_id),
                                         .failed = node_on_wal_failed,
                                         .data = n};
-    return wal_open(&options, &n->wal, s->message, s->message_size);
+    return wal_open(&options, &n->wal, s->error->message, sizeof s->error->message);
 }
 
 static void stop_wal(struct node *n)

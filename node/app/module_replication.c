@@ -85,9 +85,9 @@ static int start_rpc(struct module_start *s)
     n->service.rpc = n->rpc;
     rpc_set_claim(n->rpc, describe_claim(n));
     int rv = rpc_listen(n->rpc, config_peer_bind_host(c), c->peer_port);
-    return rv == 0 ? 0
-                   : listeners_report_failure("peer-port", config_peer_bind_host(c), c->peer_port, rv,
-                                              s->message, s->message_size);
+    return rv == 0
+               ? 0
+               : listeners_report_failure("peer-port", config_peer_bind_host(c), c->peer_port, rv, s->error);
 }
 
 static void stop_rpc(struct node *n)
@@ -342,8 +342,7 @@ static int start_cluster(struct module_start *s)
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {
-        snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));
-        return rv;
+        return error_set(s->error, rv, "can't open the cluster's metadata: %s", error_text(rv));
     }
     n->service.cluster = n->service.sessions.cluster = n->cluster;
     if (n->config.archive.url[0] != '\0')

@@ -41,13 +41,10 @@ static int complete_config(struct module_start *s)
 {
     struct node *n = s->node;
     if (node_must_join(n->env, &n->config)) {
-        snprintf(s->message, s->message_size, "the node has not joined its cluster yet");
-        return ERR_NOT_FOUND;
+        return error_set(s->error, ERR_NOT_FOUND, "the node has not joined its cluster yet");
     }
-    int rv = config_complete(&n->config, s->message, s->message_size);
-    return rv != 0 || !node_is_first_core(n)
-               ? rv
-               : config_identify(n->env, &n->config, s->message, s->message_size);
+    int rv = config_complete(&n->config, s->error);
+    return rv != 0 || !node_is_first_core(n) ? rv : config_identify(n->env, &n->config, s->error);
 }
 
 static bool is_present(const struct node *n, size_t index)
@@ -61,6 +58,7 @@ static int start_modules(struct module_start *s)
     int rv = 0;
     while (rv == 0 && s->node->modules_started < module_count()) {
         const struct module *m = module_at(s->node->modules_started++);
+        error_clear(s->error);
         if (m->start_service != NULL)
             m->start_service(&s->node->service);
         if (m->start != NULL)
@@ -73,13 +71,13 @@ static int start_modules(struct module_start *s)
 /* A node that cannot start again stays without modules until its owner stops it. */
 static void restart(struct node *n)
 {
-    char message[1024];
+    struct error error;
     memset(&n->files, 0, sizeof *n - offsetof(struct node, files));
     bool adopts = n->adopted_cluster_id[0] != '\0';
     bool was_superseded = n->is_superseded;
     if (n->failed || (n->switch_order.id == 0 && !adopts && !was_superseded))
         return;
-    int rv = start_modules(&(struct module_start){n, message, sizeof message});
+    int rv = start_modules(&(struct module_start){n, &error});
     n->is_superseded = false;
     if (rv == 0 && was_superseded) {
         if (n->restarts != NULL)
@@ -95,7 +93,7 @@ static void restart(struct node *n)
     n->switch_order = (struct rpc_restore){0};
     n->adopted_cluster_id[0] = '\0';
     node_begin_stop(n, false);
-    node_fail(n, rv, message);
+    node_fail(n, rv, error_describe(&error));
 }
 
 void node_stop_next(void *data)
@@ -229,17 +227,17 @@ static void log_started(struct node *n)
 }
 
 int node_open(struct env *env, const struct node_config *config, struct rpc_siblings *siblings,
-              struct node **node, char *message, size_t message_size)
+              struct node **node, struct error *error)
 {
     struct node *n = *node = create(env, config);
-    struct module_start s = {n, message, message_size};
+    struct module_start s = {n, error};
     n->siblings = siblings;
     int rv = complete_config(&s);
     /* A further core would only repeat what core 0 has logged about its start. */
     enum log_level level = node_is_first_core(n) ? config->log_level : MAX(config->log_level, LOG_WARN);
     n->logger = logger_create(STDERR_FILENO, n->config.node_id, level, wall_ms, env);
     if (rv == 0)
-        rv = core_budget_check(config, env_memory_bytes(env), message, message_size);
+        rv = core_budget_check(config, env_memory_bytes(env), error);
     if (rv == 0)
         rv = start_modules(&s);
     logger_set_level(n->logger, config->log_level);
@@ -256,11 +254,10 @@ int node_open(struct env *env, const struct node_config *config, struct rpc_sibl
     return 0;
 }
 
-int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
-               size_t message_size)
+int node_start(struct env *env, const struct node_config *config, struct node **node, struct error *error)
 {
     struct node *n;
-    int rv = node_open(env, config, NULL, &n, message, message_size);
+    int rv = node_open(env, config, NULL, &n, error);
     if (rv != 0)
         node_abort(n);
     else

@@ -17,8 +17,7 @@ struct node;
 /* Opens the data directory, the listeners and the journal, and starts consensus, the broker and the cluster
  * module. Returns 0, or an error and a message for the operator. After an error, all resources have been
  * released. A new node with the setting `join` must complete node_join_start (join.h) first. */
-int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
-               size_t message_size);
+int node_start(struct env *env, const struct node_config *config, struct node **node, struct error *error);
 /* Stops the node. A planned stop rejects new connections, transfers leaderships for up to shutdown-timeout,
  * and closes the replicas cleanly. If `planned` is false, the node closes without transferring leaderships.
  * `stopped` is called after the node has been freed. */

@@ -48,24 +48,24 @@ void node_on_journal_durable(void *data, uint64_t sequence)
 void node_on_journal_failed(void *data, int status)
 {
     struct node *n = data;
-    char message[1400];
-    snprintf(
-        message, sizeof(message),
+    struct error error;
+    error_set(
+        &error, status,
         "the journal in %.1000s can't be written (%s), so Raft votes can't be stored: check the disk, then "
         "start the node again",
         n->config.data_dir, error_text(status));
-    node_fail(n, status, message);
+    node_fail(n, status, error_describe(&error));
 }
 
 void node_on_wal_failed(void *data, int status)
 {
     struct node *n = data;
-    char message[1400];
-    snprintf(
-        message, sizeof(message),
+    struct error error;
+    error_set(
+        &error, status,
         "the write-ahead log in %.1000s can't be written (%s): check the disk, then start the node again",
         n->config.data_dir, error_text(status));
-    node_fail(n, status, message);
+    node_fail(n, status, error_describe(&error));
 }
 
 void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term)
@@ -229,11 +229,11 @@ void node_on_cluster_started(void *data, int status, const char *message)
         node_fail(n, status, message != NULL && message[0] != '\0' ? message : error_text(status));
 }
 
-void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size)
+void node_explain_retirement(const struct node *n, const char *evidence, struct error *error)
 {
-    snprintf(message, message_size,
-             "node %u has been removed from the cluster and cannot return (%s). " REJOIN_ADVICE,
-             n->config.node_id, evidence);
+    error_set(error, ERR_NODE_RETIRED,
+              "node %u has been removed from the cluster and cannot return (%s). " REJOIN_ADVICE,
+              n->config.node_id, evidence);
 }
 
 /* The restart closes every replica, and start_consensus then marks the directory. */
@@ -254,7 +254,7 @@ static void restart_as_superseded(struct node *n)
 void node_on_expelled(void *data, int status, const char *reason)
 {
     struct node *n = data;
-    char message[900];
+    struct error error;
     if (status == ERR_CLUSTER_MISMATCH && (n->stopping || adoption_begin(n, reason)))
         return;
     if (status == ERR_FENCED_MEMBER && !n->stopping) {
@@ -263,11 +263,11 @@ void node_on_expelled(void *data, int status, const char *reason)
     }
 
     if (status == ERR_NODE_RETIRED)
-        node_explain_retirement(n, reason, message, sizeof message);
+        node_explain_retirement(n, reason, &error);
     else if (status == ERR_CLUSTER_MISMATCH)
-        snprintf(message, sizeof message, "a peer belongs to another cluster: check the addresses in peers");
+        error_set(&error, status, "a peer belongs to another cluster: check the addresses in peers");
     else
-        snprintf(message, sizeof message, "the cluster rejects this process, because %s", reason);
+        error_set(&error, status, "the cluster rejects this process, because %s", reason);
     if (!n->stopping)
-        node_fail(n, status, message);
+        node_fail(n, status, error_describe(&error));
 }

@@ -102,7 +102,7 @@ struct node {
 /* Works like node_start, but never runs the loop, so a callback may call it. It returns a node even after an
  * error. The caller must then call node_stop or, outside the loop, node_abort. */
 int node_open(struct env *env, const struct node_config *config, struct rpc_siblings *siblings,
-              struct node **node, char *message, size_t message_size);
+              struct node **node, struct error *error);
 void node_abort(struct node *n);
 
 /* Returns the number of hosts that the running cluster module knows. */
@@ -116,7 +116,7 @@ static inline bool node_is_first_core(const struct node *n)
 /* Reports an unrecoverable error to the node's owner, unless one has been reported (node_events.c). */
 void node_fail(struct node *n, int status, const char *message);
 /* Writes the exit message of a retired node. `evidence` is the source of that fact (node_events.c). */
-void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size);
+void node_explain_retirement(const struct node *n, const char *evidence, struct error *error);
 
 /* These functions register and remove the node-level metrics (node_metrics.c). */
 void node_metrics_add(struct node *n);

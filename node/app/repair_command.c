@@ -37,9 +37,17 @@ struct repair_run {
     int status;        /* The first error, or 0. */
     bool is_closed;
     struct doubt_list *doubts;
-    char *message;
-    size_t message_size;
+    char *report; /* May be NULL. */
+    struct error *error;
 };
+
+__attribute__((format(printf, 2, 3))) static void set_report(struct repair_run *r, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(r->report, r->report != NULL ? REPAIR_REPORT_SIZE : 0, format, arguments);
+    va_end(arguments);
+}
 
 static enum journal_mark mark_of(const struct repair_run *r, uint64_t group_id)
 {
@@ -87,8 +95,8 @@ static int repair_other_cores(struct repair_run *r)
                                    .config = config,
                                    .command = r->command,
                                    .doubts = r->doubts,
-                                   .message = r->message,
-                                   .message_size = r->message_size};
+                                   .report = r->report,
+                                   .error = r->error};
         rv = repair_directory(&other);
         r->count += other.count;
     }
@@ -101,18 +109,17 @@ static int repair_other_cores(struct repair_run *r)
 static int force_bootstrap(struct repair_run *r)
 {
     if (holds_data(r)) {
-        snprintf(
-            r->message, r->message_size,
+        return error_set(
+            r->error, ERR_EXISTS,
             "%s already belongs to a cluster, and nothing was changed: --force-bootstrap is for an empty "
             "node",
             r->config->data_dir);
-        return ERR_EXISTS;
     }
     r->sequence = journal_put_mark(r->journal, METADATA_GROUP_ID, JOURNAL_MARK_BOOTSTRAP);
-    snprintf(r->message, r->message_size,
-             "node %" PRIu32 " will bootstrap a new cluster with a majority of empty nodes, unless a peer "
-             "reports data. Start it without --force-bootstrap",
-             r->config->node_id);
+    set_report(r,
+               "node %" PRIu32 " will bootstrap a new cluster with a majority of empty nodes, unless a peer "
+               "reports data. Start it without --force-bootstrap",
+               r->config->node_id);
     return 0;
 }
 
@@ -128,19 +135,20 @@ static void mark_for_recovery(void *data, uint64_t group_id)
 static int force_recover(struct repair_run *r)
 {
     if (is_first_core(r) && !holds_data(r)) {
-        snprintf(r->message, r->message_size,
-                 "%s holds no data to recover from: run --force-recover on a node that has kept its disk",
-                 r->config->data_dir);
-        return ERR_NOT_FOUND;
+        return error_set(
+            r->error, ERR_NOT_FOUND,
+            "%s holds no data to recover from: run --force-recover on a node that has kept its disk",
+            r->config->data_dir);
     }
     int rv = repair_other_cores(r);
     if (rv != 0)
         return rv;
     journal_each(r->journal, mark_for_recovery, r);
-    snprintf(r->message, r->message_size,
-             "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
-             "lost disks had will be lost. Start all nodes, this one without --force-recover",
-             r->count, r->config->node_id);
+    set_report(r,
+               "%u replicas of node %" PRIu32
+               " may now lead without an intact majority; records that only the "
+               "lost disks had will be lost. Start all nodes, this one without --force-recover",
+               r->count, r->config->node_id);
     return 0;
 }
 
@@ -175,11 +183,10 @@ static void discard_if_stopped(void *data, uint64_t group_id)
 static int discard_stopped_replicas(struct repair_run *r)
 {
     if (mark_of(r, METADATA_GROUP_ID) == JOURNAL_MARK_CONTRADICTED) {
-        snprintf(
-            r->message, r->message_size,
+        return error_set(
+            r->error, ERR_CLUSTER_MISMATCH,
             "the metadata replica is stopped, so no partition of this node fits the running cluster, and "
             "nothing was changed. " SET_ASIDE_ADVICE("To give up this node's history"));
-        return ERR_CLUSTER_MISMATCH;
     }
     int rv = repair_other_cores(r);
     if (rv != 0)
@@ -187,16 +194,15 @@ static int discard_stopped_replicas(struct repair_run *r)
     bool has_other_cores = r->count > 0;
     journal_each(r->journal, discard_if_stopped, r);
     if (r->status != 0)
-        snprintf(r->message, r->message_size, "cannot move a replica's directory within %s: %s",
-                 r->config->data_dir, error_text(r->status));
+        error_set(r->error, r->status, "cannot move a replica's directory within %s: %s", r->config->data_dir,
+                  error_text(r->status));
     else if (r->count == 0)
-        snprintf(r->message, r->message_size, "no replica in %s is stopped by a contradiction",
-                 r->config->data_dir);
+        set_report(r, "no replica in %s is stopped by a contradiction", r->config->data_dir);
     else
-        snprintf(r->message, r->message_size,
-                 "%u replicas were moved to %s/discarded-*%s. Start the node without "
-                 "--discard-stopped-replicas: their leaders refill them",
-                 r->count, r->config->data_dir, has_other_cores ? " or cores/*/discarded-*" : "");
+        set_report(r,
+                   "%u replicas were moved to %s/discarded-*%s. Start the node without "
+                   "--discard-stopped-replicas: their leaders refill them",
+                   r->count, r->config->data_dir, has_other_cores ? " or cores/*/discarded-*" : "");
     return r->status;
 }
 
@@ -221,15 +227,14 @@ static int accept_restored_copy(struct repair_run *r)
         rv = address_book_write(r->env, directory, &book);
     address_book_close(&book);
     if (rv != 0 && rv != ERR_NOT_FOUND) {
-        snprintf(r->message, r->message_size,
-                 "cannot rewrite %s/addresses: %s; fix that and repeat the command", directory,
-                 error_text(rv));
-        return rv;
+        return error_set(r->error, rv, "cannot rewrite %s/addresses: %s; fix that and repeat the command",
+                         directory, error_text(rv));
     }
-    snprintf(r->message, r->message_size,
-             "the peers will accept this copy, although node %" PRIu32 " has forgotten what it acknowledged "
-             "since the copy was made. Start all nodes, this one without --accept-restored-copy",
-             r->config->node_id);
+    set_report(r,
+               "the peers will accept this copy, although node %" PRIu32
+               " has forgotten what it acknowledged "
+               "since the copy was made. Start all nodes, this one without --accept-restored-copy",
+               r->config->node_id);
     return 0;
 }
 
@@ -246,12 +251,11 @@ static int accept_former_directory(struct repair_run *r)
     address_book_close(&book);
 
     if (is_first_core(r) && (!holds_data(r) || is_alone || metadata.members.is_only_voter)) {
-        snprintf(
-            r->message, r->message_size,
+        return error_set(
+            r->error, ERR_NOT_FOUND,
             "%s is empty, or no other directory can have run in its place, and nothing was changed: check "
             "that the former disk is mounted, and start the node without --accept-former-directory",
             r->config->data_dir);
-        return ERR_NOT_FOUND;
     }
 
     int rv = repair_other_cores(r);
@@ -259,10 +263,11 @@ static int accept_former_directory(struct repair_run *r)
         return rv;
 
     r->sequence = journal_put_wiped(r->journal, METADATA_GROUP_ID);
-    snprintf(r->message, r->message_size,
-             "node %" PRIu32 " keeps its records, and will serve and vote once a majority of the other nodes "
-             "has brought it up to date. Start it without --accept-former-directory",
-             r->config->node_id);
+    set_report(r,
+               "node %" PRIu32
+               " keeps its records, and will serve and vote once a majority of the other nodes "
+               "has brought it up to date. Start it without --accept-former-directory",
+               r->config->node_id);
     return 0;
 }
 
@@ -302,12 +307,12 @@ static int drop_doubtful_writes(struct repair_run *r)
 
     journal_each(r->journal, drop_if_doubtful, r);
     if (d->count == 0) {
-        snprintf(r->message, r->message_size, "no replica in %s has a doubtful write", r->config->data_dir);
+        set_report(r, "no replica in %s has a doubtful write", r->config->data_dir);
         return 0;
     }
 
-    snprintf(
-        r->message, r->message_size,
+    set_report(
+        r,
         "replicas with an invalid last write: %u\n%s"
         "Such a write was almost certainly incomplete, and not acknowledged. If it was corrupted instead, "
         "its records are lost, and the missing node's replica may stop when it returns. These partitions "
@@ -384,10 +389,8 @@ static int sync_journal(struct repair_run *r)
     if (journal_durable(r->journal) >= r->sequence)
         return 0;
     int rv = r->status != 0 ? r->status : ERR_NO_SPACE;
-    snprintf(r->message, r->message_size,
-             "cannot write the journal in %s: %s; fix that and repeat the command", r->config->data_dir,
-             error_text(rv));
-    return rv;
+    return error_set(r->error, rv, "cannot write the journal in %s: %s; fix that and repeat the command",
+                     r->config->data_dir, error_text(rv));
 }
 
 static int run_on_journal(struct repair_run *r, struct logger *logger)
@@ -399,7 +402,7 @@ static int run_on_journal(struct repair_run *r, struct logger *logger)
                                             .durable = on_journal_durable,
                                             .failed = on_journal_failed,
                                             .data = r};
-    int rv = journal_open(&options, &r->journal, r->message, r->message_size);
+    int rv = journal_open(&options, &r->journal, r->error->message, sizeof r->error->message);
     if (rv != 0)
         return rv;
     rv = run_command(r);
@@ -419,8 +422,8 @@ static int64_t wall_ms(void *data)
 static int repair_directory(struct repair_run *r)
 {
     const struct node_config *c = r->config;
-    int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->message,
-                           r->message_size);
+    int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->error->message,
+                           sizeof r->error->message);
     if (rv != 0)
         return rv;
     struct logger *logger = logger_create(STDERR_FILENO, c->node_id, c->log_level, wall_ms, r->env);
@@ -431,22 +434,20 @@ static int repair_directory(struct repair_run *r)
 }
 
 int repair_command_run(struct env *env, const struct node_config *config, enum repair_command command,
-                       char *message, size_t message_size)
+                       char report[REPAIR_REPORT_SIZE], struct error *error)
 {
     struct node_config complete = *config;
     struct repair_run r = {.env = env,
                            .config = &complete,
                            .command = command,
                            .doubts = &(struct doubt_list){0},
-                           .message = message,
-                           .message_size = message_size};
-    int rv = config_complete(&complete, message, message_size);
-    if (rv == 0 && node_must_join(env, &complete)) {
-        snprintf(message, message_size,
-                 "the node has not joined its cluster yet, so it has nothing to repair");
-        rv = ERR_NOT_FOUND;
-    }
+                           .report = report,
+                           .error = error};
+    int rv = config_complete(&complete, error);
+    if (rv == 0 && node_must_join(env, &complete))
+        rv = error_set(error, ERR_NOT_FOUND,
+                       "the node has not joined its cluster yet, so it has nothing to repair");
     if (rv == 0)
-        rv = config_identify(env, &complete, message, message_size);
+        rv = config_identify(env, &complete, error);
     return rv != 0 ? rv : repair_directory(&r);
 }

@@ -12,13 +12,15 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 
+enum { REPAIR_REPORT_SIZE = 2048 };
+
 /* Returns true if logs can skip offsets as a result of the command, which the operator must learn first. */
 bool repair_command_can_jump(enum repair_command command);
 
 /* Runs `command` on config->data_dir, which it locks, and on the directories of all its cores. Blocks, and
- * runs the loop of `env` until the journal is durable. Returns 0 or an error. In both cases `message`
- * describes the result and the operator's next step. */
+ * runs the loop of `env` until the journal is durable. Returns 0 and, unless `report` is NULL, a description
+ * of the result and of the operator's next step. */
 int repair_command_run(struct env *env, const struct node_config *config, enum repair_command command,
-                       char *message, size_t message_size);
+                       char report[REPAIR_REPORT_SIZE], struct error *error);
 
 #endif

@@ -83,16 +83,15 @@ static bool uses(const ProtobufCMessage *message, const struct feature_row *f)
     return false;
 }
 
-int feature_check_message(const ProtobufCMessage *message, uint32_t level, char *reason, size_t reason_size)
+int feature_check_message(const ProtobufCMessage *message, uint32_t level, struct error *error)
 {
     for (const struct feature_row *f = feature_table; f->level != 0; f++) {
         if (f->kind != FEATURE_METADATA || f->level <= level || !uses(message, f))
             continue;
-        snprintf(reason, reason_size,
-                 "%s needs feature level %" PRIu32 ", but the cluster has level %" PRIu32
-                 ": install the new version on all nodes, and run `flotilla cluster upgrade`",
-                 f->text != NULL ? f->text : f->field, f->level, level);
-        return ERR_UNSUPPORTED;
+        return error_set(error, ERR_UNSUPPORTED,
+                         "%s needs feature level %" PRIu32 ", but the cluster has level %" PRIu32
+                         ": install the new version on all nodes, and run `flotilla cluster upgrade`",
+                         f->text != NULL ? f->text : f->field, f->level, level);
     }
     return 0;
 }

@@ -5,6 +5,7 @@
 #define BASE_FEATURES_H
 
 #include "node/base/feature_level.h"
+#include "proto/error.h"
 #include <protobuf-c/protobuf-c.h>
 
 enum feature_kind {
@@ -32,6 +33,6 @@ extern const struct feature_row feature_table[];
 uint32_t feature_level_of(enum feature_kind kind, uint32_t number);
 /* Returns 0 if neither the message nor one that is nested in it uses anything above `level`. Otherwise
  * returns ERR_UNSUPPORTED, and a reason for the user. `reason_size` may be 0. */
-int feature_check_message(const ProtobufCMessage *message, uint32_t level, char *reason, size_t reason_size);
+int feature_check_message(const ProtobufCMessage *message, uint32_t level, struct error *error);
 
 #endif

@@ -29,26 +29,24 @@ static bool is_ipv6_literal(const char *text)
     return inet_pton(AF_INET6, literal, &ignored) == 1 && (text[size] == '\0' || is_name(text + size + 1));
 }
 
-static int reject(const char *text, const char *problem, char *message, size_t message_size)
+static int reject(const char *text, const char *problem, struct error *error)
 {
-    snprintf(message, message_size, "\"%.80s\" %s", text, problem);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "\"%.80s\" %s", text, problem);
 }
 
-static int check_no_scheme(const char *text, char *message, size_t message_size)
+static int check_no_scheme(const char *text, struct error *error)
 {
     if (strstr(text, "://") == NULL)
         return 0;
-    return reject(text, "contains a scheme; remove everything up to and including \"://\"", message,
-                  message_size);
+    return reject(text, "contains a scheme; remove everything up to and including \"://\"", error);
 }
 
-int host_parse(const char *text, char host[ADDRESS_HOST_SIZE], char *message, size_t message_size)
+int host_parse(const char *text, char host[ADDRESS_HOST_SIZE], struct error *error)
 {
     size_t size = strlen(text);
     if (size >= ADDRESS_HOST_SIZE)
-        return reject(text, "is too long; a host has at most 255 characters", message, message_size);
-    int rv = check_no_scheme(text, message, message_size);
+        return reject(text, "is too long; a host has at most 255 characters", error);
+    int rv = check_no_scheme(text, error);
     if (rv != 0)
         return rv;
     bool in_brackets = size > 2 && text[0] == '[' && text[size - 1] == ']';
@@ -59,8 +57,8 @@ int host_parse(const char *text, char host[ADDRESS_HOST_SIZE], char *message, si
     const char *colon = strrchr(host, ':');
     if (colon != NULL && (colon == strchr(host, ':') || colon[-1] == ']'))
         return reject(text, "contains a port; give the host alone (to advertise another port, set listeners)",
-                      message, message_size);
-    return reject(text, "is not a host name or an IP address", message, message_size);
+                      error);
+    return reject(text, "is not a host name or an IP address", error);
 }
 
 static bool parse_port(const char *text, uint16_t *port)
@@ -71,23 +69,23 @@ static bool parse_port(const char *text, uint16_t *port)
     return isdigit((unsigned char)text[0]) && *end == '\0' && value >= 1 && value <= UINT16_MAX;
 }
 
-int address_parse(const char *text, struct address *address, char *message, size_t message_size)
+int address_parse(const char *text, struct address *address, struct error *error)
 {
-    int rv = check_no_scheme(text, message, message_size);
+    int rv = check_no_scheme(text, error);
     if (rv != 0)
         return rv;
     const char *bracket = text[0] == '[' ? strchr(text, ']') : NULL;
     const char *colon = strchr(bracket != NULL ? bracket : text, ':');
     if (colon != NULL && strchr(colon + 1, ':') != NULL)
         return reject(text, "is not HOST:PORT; write an IPv6 address in brackets, as in [2001:db8::1]:9092",
-                      message, message_size);
+                      error);
     address->port = 0;
     if (colon != NULL && !parse_port(colon + 1, &address->port))
-        return reject(text, "has an invalid port; use a number from 1 to 65535", message, message_size);
+        return reject(text, "has an invalid port; use a number from 1 to 65535", error);
     /* The buffer holds one character more than a host may have, so host_parse can detect an overlong name. */
     char host[ADDRESS_HOST_SIZE + 1];
     snprintf(host, sizeof(host), "%.*s", colon != NULL ? (int)(colon - text) : ADDRESS_HOST_SIZE, text);
-    return host_parse(host, address->host, message, message_size);
+    return host_parse(host, address->host, error);
 }
 
 const char *address_format(const char *host, uint16_t port, char out[ADDRESS_TEXT_SIZE])

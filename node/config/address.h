@@ -3,6 +3,7 @@
 #ifndef CONFIG_ADDRESS_H
 #define CONFIG_ADDRESS_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -17,10 +18,10 @@ struct address {
 
 /* Parses a host name or an IP address; the empty string is valid. Returns 0, or ERR_INVALID_CONFIG and a
  * message if the text contains a scheme, a port or a character that no host has. */
-int host_parse(const char *text, char host[ADDRESS_HOST_SIZE], char *message, size_t message_size);
+int host_parse(const char *text, char host[ADDRESS_HOST_SIZE], struct error *error);
 /* Parses "HOST:PORT", "HOST" or ":PORT". An omitted host is returned as "" and an omitted port as 0; an
  * explicit port 0 is an error. Returns 0, or ERR_INVALID_CONFIG and a message. */
-int address_parse(const char *text, struct address *address, char *message, size_t message_size);
+int address_parse(const char *text, struct address *address, struct error *error);
 /* Writes "host:port" or "[IPv6 literal]:port" and returns `out`. */
 const char *address_format(const char *host, uint16_t port, char out[ADDRESS_TEXT_SIZE]);
 

@@ -22,10 +22,8 @@ void config_defaults(struct node_config *config, const struct protocol_list *pro
     config->protocols = protocols;
     config->max_fetch_sessions = UINT32_MAX;
     for (size_t i = 0; i < table.count; i++) {
-        char message[320];
         if (table.items[i].default_value[0] != '\0')
-            ASSERT(setting_set(&table.items[i], config, table.items[i].default_value, message,
-                               sizeof(message)) == 0);
+            ASSERT(setting_set(&table.items[i], config, table.items[i].default_value, NULL) == 0);
     }
 }
 
@@ -35,8 +33,7 @@ struct arguments {
     int count;
     char **values;
     int at;
-    char *message;
-    size_t message_size;
+    struct error *error;
 };
 
 /* Consumes one flag and returns its name. Sets `value` to the text after '=', or to NULL if there is none.
@@ -45,9 +42,9 @@ static int take_flag(struct arguments *a, char *name, size_t name_size, const ch
 {
     const char *text = a->values[a->at++];
     if (strncmp(text, "--", 2) != 0 || text[2] == '\0') {
-        snprintf(a->message, a->message_size,
-                 "the command line: unexpected argument \"%.80s\"; settings are given as --name value", text);
-        return ERR_INVALID_CONFIG;
+        return error_set(
+            a->error, ERR_INVALID_CONFIG,
+            "the command line: unexpected argument \"%.80s\"; settings are given as --name value", text);
     }
     const char *equals = strchr(text, '=');
     size_t size = equals != NULL ? (size_t)(equals - text - 2) : strlen(text + 2);
@@ -101,8 +98,7 @@ static int take_value(struct arguments *a, const char *name, const char **value)
     if (*value != NULL)
         return 0;
     if (a->at == a->count || strncmp(a->values[a->at], "--", 2) == 0) {
-        snprintf(a->message, a->message_size, "the command line: --%s needs a value", name);
-        return ERR_INVALID_CONFIG;
+        return error_set(a->error, ERR_INVALID_CONFIG, "the command line: --%s needs a value", name);
     }
     *value = a->values[a->at++];
     return 0;
@@ -111,8 +107,7 @@ static int take_value(struct arguments *a, const char *name, const char **value)
 static int take_config(struct arguments *a, bool config_pass, const char *value, const char **path)
 {
     if (config_pass && *path != NULL) {
-        snprintf(a->message, a->message_size, "the command line: \"config\" is set twice");
-        return ERR_INVALID_CONFIG;
+        return error_set(a->error, ERR_INVALID_CONFIG, "the command line: \"config\" is set twice");
     }
     *path = value;
     return 0;
@@ -130,14 +125,12 @@ static int parse_flag(struct settings_state *state, struct arguments *a, bool co
         return rv;
     bool is_config = strcmp(name, "config") == 0;
     if (!is_config && !settings_contain(state->config->protocols, name))
-        return settings_assign(state, name, "", SOURCE_FLAG, origin, a->message, a->message_size);
+        return settings_assign(state, name, "", SOURCE_FLAG, origin, a->error);
     if ((rv = take_value(a, name, &value)) != 0)
         return rv;
     if (is_config)
         return take_config(a, config_pass, value, path);
-    return config_pass
-               ? 0
-               : settings_assign(state, name, value, SOURCE_FLAG, origin, a->message, a->message_size);
+    return config_pass ? 0 : settings_assign(state, name, value, SOURCE_FLAG, origin, a->error);
 }
 
 /* Parses the command line. With `config_pass` it assigns no settings and only finds --config, because the
@@ -198,8 +191,8 @@ static void setting_of_variable(const char *variable, char *name, size_t name_si
     name[i] = '\0';
 }
 
-static int parse_variable(struct settings_state *state, const char *text, const char **path, char *message,
-                          size_t message_size)
+static int parse_variable(struct settings_state *state, const char *text, const char **path,
+                          struct error *error)
 {
     char variable[128], name[128], origin[160];
     const char *equals = strchr(text, '=');
@@ -213,12 +206,12 @@ static int parse_variable(struct settings_state *state, const char *text, const 
         return 0;
     setting_of_variable(variable, name, sizeof(name));
     snprintf(origin, sizeof(origin), "the environment's %s", variable);
-    return settings_assign(state, name, equals + 1, SOURCE_ENVIRONMENT, origin, message, message_size);
+    return settings_assign(state, name, equals + 1, SOURCE_ENVIRONMENT, origin, error);
 }
 
 /* Applies the FLOTILLA_ variables. If `state` is NULL, it only reads FLOTILLA_CONFIG into `path`. */
 static int parse_environment(struct settings_state *state, char **environment, const char **path,
-                             char *message, size_t message_size)
+                             struct error *error)
 {
     const char *config_variable = VARIABLE_PREFIX "CONFIG=";
     for (char **e = environment; e != NULL && *e != NULL; e++) {
@@ -229,7 +222,7 @@ static int parse_environment(struct settings_state *state, char **environment, c
                 *path = *e + strlen(config_variable);
             continue;
         }
-        int rv = parse_variable(state, *e, path, message, message_size);
+        int rv = parse_variable(state, *e, path, error);
         if (rv != 0)
             return rv;
     }
@@ -357,48 +350,46 @@ static bool binds_clash(const struct address *a, const char *host, uint16_t port
            (strcmp(a->host, host) == 0 || host_is_wildcard(a->host) || host_is_wildcard(host));
 }
 
-static int report_port_clash(const char *first, const char *second, uint16_t port, char *message,
-                             size_t message_size)
+static int report_port_clash(const char *first, const char *second, uint16_t port, struct error *error)
 {
-    snprintf(message, message_size, "%s and %s both use port %u; each needs a port of its own", first, second,
-             port);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "%s and %s both use port %u; each needs a port of its own",
+                     first, second, port);
 }
 
 static int check_listener_pair(const struct node_config *config, const struct listener_config *a,
-                               const struct listener_config *b, char *message, size_t message_size)
+                               const struct listener_config *b, struct error *error)
 {
     char a_buffer[LISTENER_LABEL_SIZE], b_buffer[LISTENER_LABEL_SIZE], text[ADDRESS_TEXT_SIZE];
     const char *a_label = config_listener_label(config, &a->advertised, a_buffer);
     const char *b_label = config_listener_label(config, &b->advertised, b_buffer);
     if (binds_clash(&a->bind, b->bind.host, b->bind.port))
-        return report_port_clash(a_label, b_label, a->bind.port, message, message_size);
+        return report_port_clash(a_label, b_label, a->bind.port, error);
     const struct address *x = &a->advertised.address, *y = &b->advertised.address;
     if (x->port == 0 || x->port != y->port || strcasecmp(x->host, y->host) != 0)
         return 0;
-    snprintf(message, message_size, "%s and %s both advertise %s; each needs an address of its own", a_label,
-             b_label, address_format(x->host, x->port, text));
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "%s and %s both advertise %s; each needs an address of its own", a_label, b_label,
+                     address_format(x->host, x->port, text));
 }
 
-static int check_listeners(const struct node_config *config, char *message, size_t message_size)
+static int check_listeners(const struct node_config *config, struct error *error)
 {
     struct listener_list list;
     config_listeners(config, &list);
     if (listener_list_first(&list, PROTOCOL_NATIVE) == NULL) {
-        snprintf(message, message_size,
-                 "listeners has no native listener, which the flotilla command needs to administer the node; "
-                 "add one, for example native://:9192");
-        return ERR_INVALID_CONFIG;
+        return error_set(
+            error, ERR_INVALID_CONFIG,
+            "listeners has no native listener, which the flotilla command needs to administer the node; "
+            "add one, for example native://:9192");
     }
     for (unsigned i = 0; i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
         char label[LISTENER_LABEL_SIZE];
         if (binds_clash(&l->bind, config_peer_bind_host(config), config->peer_port))
             return report_port_clash(config_listener_label(config, &l->advertised, label), "peer-port",
-                                     l->bind.port, message, message_size);
+                                     l->bind.port, error);
         for (unsigned k = 0; k < i; k++) {
-            int rv = check_listener_pair(config, &list.items[k], l, message, message_size);
+            int rv = check_listener_pair(config, &list.items[k], l, error);
             if (rv != 0)
                 return rv;
         }
@@ -407,15 +398,15 @@ static int check_listeners(const struct node_config *config, char *message, size
 }
 
 /* Rejects a port setting that `listeners` would silently override. */
-static int check_port_settings(const struct settings_state *state, char *message, size_t message_size)
+static int check_port_settings(const struct settings_state *state, struct error *error)
 {
     const struct protocol_list *protocols = state->config->protocols;
     for (unsigned i = 0; i < protocols->count && state->config->listeners.count > 0; i++) {
         if (settings_source(state, protocols->items[i]->port_setting) != SOURCE_DEFAULT) {
-            snprintf(message, message_size,
-                     "%s has no effect when listeners is set; remove it and put the port in listeners",
-                     protocols->items[i]->port_setting);
-            return ERR_INVALID_CONFIG;
+            return error_set(
+                error, ERR_INVALID_CONFIG,
+                "%s has no effect when listeners is set; remove it and put the port in listeners",
+                protocols->items[i]->port_setting);
         }
     }
     return 0;
@@ -440,49 +431,46 @@ static const char *join_problem(const struct node_config *config)
     return NULL;
 }
 
-static int check_join(const struct node_config *config, char *message, size_t message_size)
+static int check_join(const struct node_config *config, struct error *error)
 {
     const char *problem = join_problem(config);
     if (problem == NULL)
         return 0;
-    snprintf(message, message_size, "%s", problem);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "%s", problem);
 }
 
-int config_complete(struct node_config *config, char *message, size_t message_size)
+int config_complete(struct node_config *config, struct error *error)
 {
     if (config->peer_count > 0 && config_own_peer(config) == NULL) {
-        snprintf(message, message_size,
-                 "node-id %" PRIu32 " is not in peers; every node, this one included, must be listed there",
-                 config->node_id);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "node-id %" PRIu32
+                         " is not in peers; every node, this one included, must be listed there",
+                         config->node_id);
     }
     if (config->archive.start_as == START_AS_STANDBY && config->archive.url[0] == '\0') {
-        snprintf(message, message_size,
-                 "start-as is standby, but there is nothing to follow; set archive to the primary's");
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "start-as is standby, but there is nothing to follow; set archive to the primary's");
     }
     if (config->election_timeout_ms < 2 * config->heartbeat_ms) {
-        snprintf(message, message_size,
-                 "election-timeout (%" PRIu64 "ms) must be at least twice the heartbeat (%" PRIu64 "ms)",
-                 config->election_timeout_ms, config->heartbeat_ms);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "election-timeout (%" PRIu64 "ms) must be at least twice the heartbeat (%" PRIu64
+                         "ms)",
+                         config->election_timeout_ms, config->heartbeat_ms);
     }
     if (host_is_wildcard(config->advertise_host) && !config->advertise_host_is_derived) {
-        snprintf(
-            message, message_size,
+        return error_set(
+            error, ERR_INVALID_CONFIG,
             "advertise-host is %s, to which no client can connect; set it to this host's name or address",
             config->advertise_host);
-        return ERR_INVALID_CONFIG;
     }
     complete_hosts(config);
     security_config_complete(&config->security);
-    int rv = check_join(config, message, message_size);
+    int rv = check_join(config, error);
     if (rv == 0)
-        rv = check_listeners(config, message, message_size);
+        rv = check_listeners(config, error);
     if (rv == 0)
-        rv = webhook_hosts_validate(config->webhook_hosts, message, message_size);
-    return rv != 0 ? rv : security_config_check(config, message, message_size);
+        rv = webhook_hosts_validate(config->webhook_hosts, error);
+    return rv != 0 ? rv : security_config_check(config, error);
 }
 
 static void complete_peer_port(struct settings_state *state)
@@ -499,10 +487,10 @@ static bool uses_security(const struct security_config *s)
 }
 
 int config_load(struct node_config *config, const struct protocol_list *protocols, int argc, char **argv,
-                char **environment, char *message, size_t message_size)
+                char **environment, struct error *error)
 {
     struct settings_state state = {.config = config};
-    struct arguments arguments = {argc, argv, 1, message, message_size};
+    struct arguments arguments = {argc, argv, 1, error};
     const char *path = NULL, *ignored = "";
     config_defaults(config, protocols);
     config->archive.environment = environment;
@@ -510,28 +498,25 @@ int config_load(struct node_config *config, const struct protocol_list *protocol
     if (rv != 0 || config->help || config->help_all || config->version || config->print_defaults ||
         config->man)
         return rv;
-    if ((rv = parse_environment(NULL, environment, &path, message, message_size)) != 0)
+    if ((rv = parse_environment(NULL, environment, &path, error)) != 0)
         return rv;
-    if (path != NULL && (rv = config_file_load(&state, path, message, message_size)) != 0)
+    if (path != NULL && (rv = config_file_load(&state, path, error)) != 0)
         return rv;
-    if ((rv = parse_environment(&state, environment, &ignored, message, message_size)) != 0)
+    if ((rv = parse_environment(&state, environment, &ignored, error)) != 0)
         return rv;
     if ((rv = parse_flags(&state, &arguments, false, &ignored)) != 0)
         return rv;
-    if ((rv = check_port_settings(&state, message, message_size)) != 0)
+    if ((rv = check_port_settings(&state, error)) != 0)
         return rv;
     complete_peer_port(&state);
     config->node_id_is_set = settings_source(&state, "node-id") != SOURCE_DEFAULT;
     config->security.peer_security_is_set = settings_source(&state, "peer-security") != SOURCE_DEFAULT;
     config->security.access_control_is_set = settings_source(&state, "access-control") != SOURCE_DEFAULT;
-    char reason[768];
-    rv = config_complete(config, reason, sizeof(reason));
-    if (rv == 0 && path != NULL && uses_security(&config->security) && security_is_world_writable(path)) {
-        strcpy(reason, WORLD_WRITABLE_REASON);
-        rv = ERR_INVALID_CONFIG;
-    }
-    if (rv != 0)
-        snprintf(message, message_size, "%.200s%s%s", path != NULL ? path : "", path != NULL ? ": " : "",
-                 reason);
+
+    rv = config_complete(config, error);
+    if (rv == 0 && path != NULL && uses_security(&config->security) && security_is_world_writable(path))
+        rv = error_set(error, ERR_INVALID_CONFIG, WORLD_WRITABLE_REASON);
+    if (rv != 0 && path != NULL)
+        error_wrap(error, "%.200s", path);
     return rv;
 }

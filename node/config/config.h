@@ -10,6 +10,7 @@
 
 #include "node/base/logger.h"
 #include "node/config/listener.h"
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -257,12 +258,12 @@ const struct protocol *config_protocol(const struct node_config *config, const c
 uint16_t *config_port(struct node_config *config, const char *protocol);
 /* Fills the derived settings that are still empty, and checks the constraints between settings. Returns 0, or
  * ERR_INVALID_CONFIG and a message. config_load calls this. */
-int config_complete(struct node_config *config, char *message, size_t message_size);
+int config_complete(struct node_config *config, struct error *error);
 /* Loads the configuration from the file, the environment and the flags. Returns 0, or ERR_INVALID_CONFIG and
  * a message with the setting, the value and the allowed range. For an unknown setting, the message suggests
  * the most similar name. */
 int config_load(struct node_config *config, const struct protocol_list *protocols, int argc, char **argv,
-                char **environment, char *message, size_t message_size);
+                char **environment, struct error *error);
 /* Resolves the listeners of a complete configuration: the `listeners` setting with omitted hosts and ports
  * filled in or, if that is empty, one listener per protocol from its port setting, such as kafka-port. Only
  * in the second case can a port be 0; the caller then advertises the port that the system assigns. */

@@ -15,16 +15,14 @@ struct file_reader {
     yaml_parser_t parser;
     struct settings_state *state;
     const char *path;
-    char *message;
-    size_t message_size;
+    struct error *error;
     char key[64];
     unsigned long key_line;
 };
 
 static int fail(struct file_reader *r, unsigned long line, const char *text)
 {
-    snprintf(r->message, r->message_size, "%s line %lu: %s", r->path, line, text);
-    return ERR_INVALID_CONFIG;
+    return error_set(r->error, ERR_INVALID_CONFIG, "%s line %lu: %s", r->path, line, text);
 }
 
 static int next_event(struct file_reader *r, yaml_event_t *event)
@@ -54,7 +52,7 @@ static int assign(struct file_reader *r, const char *value)
     if (s != NULL && s->kind == SETTING_PATH)
         value = resolve_path(r, value, path, sizeof(path));
     snprintf(origin, sizeof(origin), "%.200s line %lu", r->path, r->key_line);
-    return settings_assign(r->state, r->key, value, SOURCE_FILE, origin, r->message, r->message_size);
+    return settings_assign(r->state, r->key, value, SOURCE_FILE, origin, r->error);
 }
 
 /* Reads a list and assigns it as one value with separators. The caller has consumed the SEQUENCE-START
@@ -99,7 +97,7 @@ static int fail_listener(struct file_reader *r, const yaml_event_t *event, const
 
 static int read_listener_value(struct file_reader *r, struct listener_draft *draft, const yaml_event_t *key)
 {
-    char reason[REASON_SIZE];
+    struct error error;
     yaml_event_t value;
     int rv = next_event(r, &value);
     if (rv != 0)
@@ -107,8 +105,8 @@ static int read_listener_value(struct file_reader *r, struct listener_draft *dra
     if (key->type != YAML_SCALAR_EVENT || value.type != YAML_SCALAR_EVENT)
         rv = fail_listener(r, key, "expected \"key: value\"; put an address that begins with [ in quotes");
     else if (listener_draft_set(draft, (const char *)key->data.scalar.value,
-                                (const char *)value.data.scalar.value, reason, sizeof(reason)) != 0)
-        rv = fail_listener(r, key, reason);
+                                (const char *)value.data.scalar.value, &error) != 0)
+        rv = fail_listener(r, key, error_describe(&error));
     yaml_event_delete(&value);
     return rv;
 }
@@ -118,11 +116,10 @@ static int read_listener(struct file_reader *r, const yaml_event_t *start)
 {
     struct listener_list *list = &r->state->config->listeners;
     struct listener_draft draft = {.protocols = r->state->config->protocols};
-    char reason[REASON_SIZE];
+    struct error error;
     if (start->type == YAML_SCALAR_EVENT) {
-        int rv = listener_list_parse(list, draft.protocols, (const char *)start->data.scalar.value, reason,
-                                     sizeof(reason));
-        return rv == 0 ? 0 : fail_listener(r, start, reason);
+        int rv = listener_list_parse(list, draft.protocols, (const char *)start->data.scalar.value, &error);
+        return rv == 0 ? 0 : fail_listener(r, start, error_describe(&error));
     }
     if (start->type != YAML_MAPPING_START_EVENT)
         return fail_listener(r, start, "expected the keys name, protocol, bind, advertise and security");
@@ -138,7 +135,7 @@ static int read_listener(struct file_reader *r, const yaml_event_t *start)
         if (rv != 0)
             return rv;
     }
-    return listener_list_add(list, &draft, reason, sizeof(reason)) == 0 ? 0 : fail_listener(r, start, reason);
+    return listener_list_add(list, &draft, &error) == 0 ? 0 : fail_listener(r, start, error_describe(&error));
 }
 
 /* Reads the list of listeners. The caller has consumed the SEQUENCE-START event. */
@@ -238,15 +235,14 @@ static int read_stream(struct file_reader *r)
     }
 }
 
-int config_file_load(struct settings_state *state, const char *path, char *message, size_t message_size)
+int config_file_load(struct settings_state *state, const char *path, struct error *error)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) {
-        snprintf(message, message_size, "can't read the configuration file %s: %s%s", path, strerror(errno),
-                 errno == EACCES ? ": let the user that runs the node read it" : "");
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "can't read the configuration file %s: %s%s", path,
+                         strerror(errno), errno == EACCES ? ": let the user that runs the node read it" : "");
     }
-    struct file_reader r = {.state = state, .path = path, .message = message, .message_size = message_size};
+    struct file_reader r = {.state = state, .path = path, .error = error};
     ASSERT(yaml_parser_initialize(&r.parser));
     yaml_parser_set_input_file(&r.parser, file);
     int rv = read_stream(&r);

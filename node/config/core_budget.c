@@ -36,17 +36,16 @@ static uint64_t host_memory_bytes(const struct node_config *c, uint64_t machine_
                    machine_bytes == 0 || needed <= machine_bytes / 2 ? needed : 0);
 }
 
-int core_budget_check(const struct node_config *c, uint64_t machine_bytes, char *message, size_t message_size)
+int core_budget_check(const struct node_config *c, uint64_t machine_bytes, struct error *error)
 {
     uint64_t bytes = host_memory_bytes(c, machine_bytes), needed = wanted_cores(c) * MEMORY_BUDGET_MIN_BYTES;
     if (wanted_cores(c) == 1 || bytes >= needed)
         return 0;
-    snprintf(message, message_size,
-             "memory-bytes is %" PRIu64 " MiB%s, but %" PRIu32 " cores need at least %" PRIu64
-             " MiB; raise memory-bytes, or set cores to at most %" PRIu64,
-             bytes >> 20, c->memory_bytes == 0 ? " by default" : "", wanted_cores(c), needed >> 20,
-             max_u64(bytes / MEMORY_BUDGET_MIN_BYTES, 1));
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "memory-bytes is %" PRIu64 " MiB%s, but %" PRIu32 " cores need at least %" PRIu64
+                     " MiB; raise memory-bytes, or set cores to at most %" PRIu64,
+                     bytes >> 20, c->memory_bytes == 0 ? " by default" : "", wanted_cores(c), needed >> 20,
+                     max_u64(bytes / MEMORY_BUDGET_MIN_BYTES, 1));
 }
 
 void core_budget_set_defaults(struct node_config *c, uint64_t machine_bytes)

@@ -60,42 +60,40 @@ static bool ranges_overlap(const struct port_range *a, const struct port_range *
     return a->is_advertised == b->is_advertised && shares_host && a->first <= b->last && b->first <= a->last;
 }
 
-static int check_range(const struct port_ranges *r, const struct port_range *a, uint32_t count, char *message,
-                       size_t message_size)
+static int check_range(const struct port_ranges *r, const struct port_range *a, uint32_t count,
+                       struct error *error)
 {
     const char *verb = a->is_advertised ? "advertises" : "uses";
     if (a->last > UINT16_MAX) {
-        snprintf(message, message_size,
-                 "with %" PRIu32 " cores, %s %s ports %" PRIu32 " to %" PRIu32
-                 ", but the highest port is 65535; choose a lower port",
-                 count, a->label, verb, a->first, a->last);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "with %" PRIu32 " cores, %s %s ports %" PRIu32 " to %" PRIu32
+                         ", but the highest port is 65535; choose a lower port",
+                         count, a->label, verb, a->first, a->last);
     }
     for (const struct port_range *b = r->items; a->first < a->last && b < r->items + r->count; b++) {
         if (b == a || !ranges_overlap(a, b) || b->first < a->first)
             continue;
-        snprintf(message, message_size,
-                 "with %" PRIu32 " cores, %s %s ports %" PRIu32 " to %" PRIu32 ", but %s %s port %" PRIu32
-                 "; each core needs its own peer, native and Kafka port, so move the ports further apart",
-                 count, a->label, verb, a->first, a->last, b->label, verb, b->first);
-        return ERR_INVALID_CONFIG;
+        return error_set(
+            error, ERR_INVALID_CONFIG,
+            "with %" PRIu32 " cores, %s %s ports %" PRIu32 " to %" PRIu32 ", but %s %s port %" PRIu32
+            "; each core needs its own peer, native and Kafka port, so move the ports further apart",
+            count, a->label, verb, a->first, a->last, b->label, verb, b->first);
     }
     return 0;
 }
 
-int config_check_cores(const struct node_config *config, uint32_t count, char *message, size_t message_size)
+int config_check_cores(const struct node_config *config, uint32_t count, struct error *error)
 {
     struct listener_list list;
     struct port_ranges ranges = {.count = 0};
     if (count > 1 && strlen(config->data_dir) + strlen("/cores/63") > FORMAT_DIRECTORY_MAX - 64) {
-        snprintf(message, message_size, "data-dir is too long for the directories of its cores");
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "data-dir is too long for the directories of its cores");
     }
     config_listeners(config, &list);
     list_ranges(config, &list, count, &ranges);
     int rv = 0;
     for (unsigned i = 0; rv == 0 && i < ranges.count; i++)
-        rv = check_range(&ranges, &ranges.items[i], count, message, message_size);
+        rv = check_range(&ranges, &ranges.items[i], count, error);
     return rv;
 }
 
@@ -155,19 +153,17 @@ uint32_t config_reserved_links(const struct node_config *config)
     return MAX(config_founder_cores(config), (uint32_t)MIN(links, LINKS_MAX));
 }
 
-int config_check_links(const struct node_config *config, uint32_t cluster_cores, char *message,
-                       size_t message_size)
+int config_check_links(const struct node_config *config, uint32_t cluster_cores, struct error *error)
 {
     uint64_t needed =
         MAX(config->core_count, 1) * (FILES_PER_LINK * (uint64_t)cluster_cores + OTHER_FILES_MIN);
     if (config->file_limit == 0 || config->file_limit >= needed)
         return 0;
-    snprintf(message, message_size,
-             "too few open files are allowed: %" PRIu64 ", but this node needs at least %" PRIu64
-             " to connect to the cluster's %" PRIu32
-             " cores; raise the limit to 1048576 (ulimit -n, or LimitNOFILE= in a systemd unit)",
-             config->file_limit, needed, cluster_cores);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "too few open files are allowed: %" PRIu64 ", but this node needs at least %" PRIu64
+                     " to connect to the cluster's %" PRIu32
+                     " cores; raise the limit to 1048576 (ulimit -n, or LimitNOFILE= in a systemd unit)",
+                     config->file_limit, needed, cluster_cores);
 }
 
 /* ---- the number ---- */
@@ -191,7 +187,7 @@ static bool shares_machine(const struct node_config *config)
 
 uint32_t config_auto_cores(struct env *env, const struct node_config *config, uint32_t cpus)
 {
-    char ignored[512];
+    struct error error;
     if (cpus <= 2 || shares_machine(config))
         return 1;
     uint64_t memory_bytes =
@@ -200,7 +196,7 @@ uint32_t config_auto_cores(struct env *env, const struct node_config *config, ui
     cores = MIN(cores, (memory_bytes >> 20) / AUTO_MIB_PER_CORE);
     if (config->file_limit != 0)
         cores = MIN(cores, config->file_limit / AUTO_FILES_PER_CORE);
-    while (cores > 1 && config_check_cores(config, (uint32_t)cores, ignored, sizeof ignored) != 0)
+    while (cores > 1 && config_check_cores(config, (uint32_t)cores, &error) != 0)
         cores--;
     return (uint32_t)MAX(cores, 1);
 }
@@ -236,8 +232,7 @@ static uint32_t count_listed_cores(struct env *env, const char *data_dir, uint32
     return count;
 }
 
-int config_choose_cores(struct env *env, struct node_config *config, uint32_t cpus, char *message,
-                        size_t message_size)
+int config_choose_cores(struct env *env, struct node_config *config, uint32_t cpus, struct error *error)
 {
     struct identity identity;
     int status = data_dir_read_identity(env, config->data_dir, &identity);
@@ -252,6 +247,6 @@ int config_choose_cores(struct env *env, struct node_config *config, uint32_t cp
         config->cores = config_auto_cores(env, config, cpus);
     }
     config->core_count = MAX(config->cores, listed);
-    status = total > 0 ? config_check_links(config, total, message, message_size) : 0;
-    return status != 0 ? status : config_check_cores(config, config->core_count, message, message_size);
+    status = total > 0 ? config_check_links(config, total, error) : 0;
+    return status != 0 ? status : config_check_cores(config, config->core_count, error);
 }

@@ -150,31 +150,30 @@ static bool holds_another_cluster(struct env *env, const struct node_config *con
 }
 
 static int identify_from_directory(struct env *env, struct node_config *config, const struct identity *stored,
-                                   char *message, size_t message_size)
+                                   struct error *error)
 {
     if (holds_another_cluster(env, config, stored)) {
         const char *setting = config->join_count > 0 ? "join" : "peers";
-        snprintf(
-            message, message_size,
+        return error_set(
+            error, ERR_CLUSTER_MISMATCH,
             "%.700s holds a cluster of its own, because this node has run without peers, and can't become "
             "part of another: to keep its topics, start the node without %s again, and let other nodes join "
             "it. " SET_ASIDE_ADVICE("To join the other nodes instead"),
             config->data_dir, setting);
-        return ERR_CLUSTER_MISMATCH;
     }
     adopt(config, stored, config->join_count > 0 || (config->peer_count == 0 && stored->directory_id != 0));
     return 0;
 }
 
-int config_identify(struct env *env, struct node_config *config, char *message, size_t message_size)
+int config_identify(struct env *env, struct node_config *config, struct error *error)
 {
     struct identity found;
     int status = data_dir_read_identity(env, config->data_dir, &found);
     if (status != ERR_INVALID_ARGUMENT &&
-        core_dirs_check_version(env, config->data_dir, message, message_size) != 0)
+        core_dirs_check_version(env, config->data_dir, error->message, sizeof error->message) != 0)
         return ERR_UNSUPPORTED_VERSION;
     if (status == 0)
-        return identify_from_directory(env, config, &found, message, message_size);
+        return identify_from_directory(env, config, &found, error);
     /* The certificate outlasts a change of `peers`. */
     if (status == ERR_NOT_FOUND && config->peer_count > 0 && read_certificate(env, config, &found))
         adopt(config, &found, false);

@@ -16,6 +16,6 @@
  * if the node must still join. Returns 0, or an error and a message: ERR_UNSUPPORTED_VERSION for the
  * directory of another version, or ERR_CLUSTER_MISMATCH if the settings would make the directory of a single
  * node part of another cluster. */
-int config_identify(struct env *env, struct node_config *config, char *message, size_t message_size);
+int config_identify(struct env *env, struct node_config *config, struct error *error);
 
 #endif

@@ -37,45 +37,43 @@ const struct listener_config *listener_list_first(const struct listener_list *li
 /* ---- keys ---- */
 
 /* Returns the index of `text` in `choices`, or ERR_INVALID_CONFIG and a message that lists them. */
-static int choose(const char *kind, const char *text, const char *const *choices, int count, char *message,
-                  size_t message_size)
+static int choose(const char *kind, const char *text, const char *const *choices, int count,
+                  struct error *error)
 {
     for (int i = 0; i < count; i++)
         if (strcmp(text, choices[i]) == 0)
             return i;
-    snprintf(message, message_size, "%s \"%.40s\" is not supported; allowed:", kind, text);
-    for (int i = 0; i < count; i++) {
-        size_t used = strlen(message);
-        snprintf(message + used, message_size - used, "%s %s", i > 0 ? "," : "", choices[i]);
-    }
+    error_set(error, ERR_INVALID_CONFIG, "%s \"%.40s\" is not supported; allowed:", kind, text);
+    for (int i = 0; i < count; i++)
+        error_append(error, "%s %s", i > 0 ? "," : "", choices[i]);
     return ERR_INVALID_CONFIG;
 }
 
-static int set_name(struct endpoint *endpoint, const char *name, char *message, size_t message_size)
+static int set_name(struct endpoint *endpoint, const char *name, struct error *error)
 {
     size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_");
     if (size == 0 || size >= sizeof(endpoint->name) || name[size] != '\0') {
-        snprintf(message, message_size,
-                 "\"%.40s\" is not a listener name; use 1 to %d lower-case letters, digits, '-' and '_'",
-                 name, LISTENER_NAME_SIZE - 1);
-        return ERR_INVALID_CONFIG;
+        return error_set(
+            error, ERR_INVALID_CONFIG,
+            "\"%.40s\" is not a listener name; use 1 to %d lower-case letters, digits, '-' and '_'", name,
+            LISTENER_NAME_SIZE - 1);
     }
     memcpy(endpoint->name, name, size + 1);
     return 0;
 }
 
-static int set_advertised(struct address *address, const char *text, char *message, size_t message_size)
+static int set_advertised(struct address *address, const char *text, struct error *error)
 {
-    int rv = address_parse(text, address, message, message_size);
+    int rv = address_parse(text, address, error);
     if (rv != 0 || !host_is_wildcard(address->host))
         return rv;
-    snprintf(message, message_size,
-             "clients cannot connect to the wildcard address %.40s; advertise a name or address of this host",
-             address->host);
-    return ERR_INVALID_CONFIG;
+    return error_set(
+        error, ERR_INVALID_CONFIG,
+        "clients cannot connect to the wildcard address %.40s; advertise a name or address of this host",
+        address->host);
 }
 
-static int set_protocol(struct listener_draft *draft, const char *name, char *message, size_t message_size)
+static int set_protocol(struct listener_draft *draft, const char *name, struct error *error)
 {
     char names[PROTOCOL_NAMES_SIZE];
     int index = protocol_index(draft->protocols, name);
@@ -83,35 +81,33 @@ static int set_protocol(struct listener_draft *draft, const char *name, char *me
         endpoint_set_protocol(&draft->listener.advertised, draft->protocols->items[index]);
         return 0;
     }
-    if (!protocol_is_omitted(draft->protocols, name, "", message, message_size))
-        snprintf(message, message_size, "protocol \"%.40s\" is not supported; allowed: %s", name,
-                 protocol_names(draft->protocols, names));
+    if (!protocol_is_omitted(draft->protocols, name, "", error))
+        error_set(error, ERR_INVALID_CONFIG, "protocol \"%.40s\" is not supported; allowed: %s", name,
+                  protocol_names(draft->protocols, names));
     return ERR_INVALID_CONFIG;
 }
 
-int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, char *message,
-                       size_t message_size)
+int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, struct error *error)
 {
     struct listener_config *l = &draft->listener;
-    int index = choose("key", key, key_names, KEYS, message, message_size), choice;
+    int index = choose("key", key, key_names, KEYS, error), choice;
     if (index < 0)
         return index;
     if (draft->keys_seen & 1u << index) {
-        snprintf(message, message_size, "\"%s\" is set twice for one listener", key);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "\"%s\" is set twice for one listener", key);
     }
     draft->keys_seen |= 1u << index;
     switch (index) {
     case KEY_NAME:
-        return set_name(&l->advertised, value, message, message_size);
+        return set_name(&l->advertised, value, error);
     case KEY_BIND:
-        return address_parse(value, &l->bind, message, message_size);
+        return address_parse(value, &l->bind, error);
     case KEY_ADVERTISE:
-        return set_advertised(&l->advertised.address, value, message, message_size);
+        return set_advertised(&l->advertised.address, value, error);
     case KEY_PROTOCOL:
-        return set_protocol(draft, value, message, message_size);
+        return set_protocol(draft, value, error);
     default:
-        if ((choice = choose(key, value, security_names, LISTENER_SECURITIES, message, message_size)) < 0)
+        if ((choice = choose(key, value, security_names, LISTENER_SECURITIES, error)) < 0)
             return choice;
         l->advertised.security = (enum listener_security)choice;
         l->security_is_set = true;
@@ -121,42 +117,39 @@ int listener_draft_set(struct listener_draft *draft, const char *key, const char
 
 /* ---- the list ---- */
 
-static int check_unique(const struct listener_list *list, const struct endpoint *endpoint, char *message,
-                        size_t message_size)
+static int check_unique(const struct listener_list *list, const struct endpoint *endpoint,
+                        struct error *error)
 {
     for (unsigned i = 0; i < list->count; i++) {
         const struct endpoint *other = &list->items[i].advertised;
         if (strcmp(other->protocol, endpoint->protocol) == 0 && strcmp(other->name, endpoint->name) == 0) {
-            snprintf(message, message_size, "two %s listeners are named \"%s\"; rename one of them",
-                     endpoint->protocol, endpoint->name);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "two %s listeners are named \"%s\"; rename one of them", endpoint->protocol,
+                             endpoint->name);
         }
     }
     return 0;
 }
 
-int listener_list_add(struct listener_list *list, const struct listener_draft *draft, char *message,
-                      size_t message_size)
+int listener_list_add(struct listener_list *list, const struct listener_draft *draft, struct error *error)
 {
     struct listener_config listener = draft->listener;
     if (!(draft->keys_seen & 1u << KEY_NAME))
         strcpy(listener.advertised.name, LISTENER_DEFAULT_NAME);
     if (!(draft->keys_seen & 1u << KEY_PROTOCOL)) {
-        snprintf(message, message_size, "listener \"%s\" has no protocol; add one, as in \"protocol: kafka\"",
-                 listener.advertised.name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "listener \"%s\" has no protocol; add one, as in \"protocol: kafka\"",
+                         listener.advertised.name);
     }
     if (listener.bind.port == 0) {
-        snprintf(message, message_size,
-                 "listener \"%s\" has no port to bind; give its address as HOST:PORT or :PORT",
-                 listener.advertised.name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "listener \"%s\" has no port to bind; give its address as HOST:PORT or :PORT",
+                         listener.advertised.name);
     }
     if (list->count == LISTENERS_MAX) {
-        snprintf(message, message_size, "a node can have at most %d listeners", LISTENERS_MAX);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "a node can have at most %d listeners", LISTENERS_MAX);
     }
-    int rv = check_unique(list, &listener.advertised, message, message_size);
+    int rv = check_unique(list, &listener.advertised, error);
     if (rv == 0)
         list->items[list->count++] = listener;
     return rv;
@@ -164,61 +157,58 @@ int listener_list_add(struct listener_list *list, const struct listener_draft *d
 
 /* ---- the compact form ---- */
 
-static int parse_options(struct listener_draft *draft, char *options, char *message, size_t message_size)
+static int parse_options(struct listener_draft *draft, char *options, struct error *error)
 {
     int rv = 0;
     while (rv == 0 && options != NULL) {
         char *value = strsep(&options, "&");
         const char *key = strsep(&value, "=");
         if (value == NULL) {
-            snprintf(message, message_size, "\"%.40s\" is not KEY=VALUE, as in advertise=example.org:9092",
-                     key);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "\"%.40s\" is not KEY=VALUE, as in advertise=example.org:9092", key);
         }
-        rv = listener_draft_set(draft, key, value, message, message_size);
+        rv = listener_draft_set(draft, key, value, error);
     }
     return rv;
 }
 
 /* Parses one listener. Overwrites the separators in `text`. */
 static int parse_compact_form(struct listener_list *list, const struct protocol_list *protocols, char *text,
-                              char *message, size_t message_size)
+                              struct error *error)
 {
     struct listener_draft draft = {.protocols = protocols};
     char *scheme_end = strstr(text, "://");
     if (scheme_end == NULL) {
-        snprintf(message, message_size,
-                 "\"%.80s\" is not a listener; use NAME=PROTOCOL://HOST:PORT, for example "
-                 "outside=kafka://0.0.0.0:19092?advertise=example.org:31092",
-                 text);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "\"%.80s\" is not a listener; use NAME=PROTOCOL://HOST:PORT, for example "
+                         "outside=kafka://0.0.0.0:19092?advertise=example.org:31092",
+                         text);
     }
     *scheme_end = '\0';
     char *options = scheme_end + strlen("://");
     const char *bind = strsep(&options, "?");
     int rv = 0;
     if (strchr(text, '=') != NULL)
-        rv = listener_draft_set(&draft, "name", strsep(&text, "="), message, message_size);
-    if (rv != 0 || (rv = listener_draft_set(&draft, "protocol", text, message, message_size)) != 0 ||
-        (rv = listener_draft_set(&draft, "bind", bind, message, message_size)) != 0 ||
-        (rv = parse_options(&draft, options, message, message_size)) != 0)
+        rv = listener_draft_set(&draft, "name", strsep(&text, "="), error);
+    if (rv != 0 || (rv = listener_draft_set(&draft, "protocol", text, error)) != 0 ||
+        (rv = listener_draft_set(&draft, "bind", bind, error)) != 0 ||
+        (rv = parse_options(&draft, options, error)) != 0)
         return rv;
-    return listener_list_add(list, &draft, message, message_size);
+    return listener_list_add(list, &draft, error);
 }
 
 int listener_list_parse(struct listener_list *list, const struct protocol_list *protocols, const char *text,
-                        char *message, size_t message_size)
+                        struct error *error)
 {
     while (*(text += strspn(text, "," WHITESPACE)) != '\0') {
         char item[COMPACT_FORM_SIZE];
         size_t size = strcspn(text, "," WHITESPACE);
         if (size >= sizeof(item)) {
-            snprintf(message, message_size, "\"%.40s...\" is too long for a listener", text);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG, "\"%.40s...\" is too long for a listener", text);
         }
         memcpy(item, text, size);
         item[size] = '\0';
-        int rv = parse_compact_form(list, protocols, item, message, message_size);
+        int rv = parse_compact_form(list, protocols, item, error);
         if (rv != 0)
             return rv;
         text += size;

@@ -12,6 +12,7 @@
 
 #include "node/config/address.h"
 #include "node/config/protocol.h"
+#include "proto/error.h"
 
 #define LISTENER_DEFAULT_NAME "default"
 
@@ -63,7 +64,7 @@ const struct listener_config *listener_list_first(const struct listener_list *li
 /* Appends the listeners of a comma-separated list in the compact form
  * [NAME=]PROTOCOL://[HOST]:PORT[?advertise=[HOST][:PORT]][&security=SECURITY]. */
 int listener_list_parse(struct listener_list *list, const struct protocol_list *protocols, const char *text,
-                        char *message, size_t message_size);
+                        struct error *error);
 
 /* A listener that is being read key by key. Set `protocols`, and zero the rest. */
 struct listener_draft {
@@ -73,10 +74,8 @@ struct listener_draft {
 };
 
 /* Sets one of the keys name, protocol, bind, advertise and security. */
-int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, char *message,
-                       size_t message_size);
+int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, struct error *error);
 /* Appends the draft, if it is complete and the list has no listener with its name and protocol. */
-int listener_list_add(struct listener_list *list, const struct listener_draft *draft, char *message,
-                      size_t message_size);
+int listener_list_add(struct listener_list *list, const struct listener_draft *draft, struct error *error);
 
 #endif

@@ -29,14 +29,14 @@ const char *protocol_names(const struct protocol_list *list, char out[PROTOCOL_N
 }
 
 bool protocol_is_omitted(const struct protocol_list *list, const char *text, const char *suffix,
-                         char *message, size_t message_size)
+                         struct error *error)
 {
     for (const char *const *name = list->omitted; *name != NULL; name++) {
         if (strncmp(text, *name, strlen(*name)) == 0 && strcmp(text + strlen(*name), suffix) == 0) {
-            snprintf(message, message_size,
-                     "this program was built without the protocol %s; remove it from the configuration, or "
-                     "add it to the CMake option FLOTILLA_PROTOCOLS and build again",
-                     *name);
+            error_set(error, ERR_INVALID_CONFIG,
+                      "this program was built without the protocol %s; remove it from the configuration, or "
+                      "add it to the CMake option FLOTILLA_PROTOCOLS and build again",
+                      *name);
             return true;
         }
     }

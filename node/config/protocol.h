@@ -3,6 +3,7 @@
 #ifndef CONFIG_PROTOCOL_H
 #define CONFIG_PROTOCOL_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -59,6 +60,6 @@ int protocol_index_of_setting(const struct protocol_list *list, const char *sett
 const char *protocol_names(const struct protocol_list *list, char out[PROTOCOL_NAMES_SIZE]);
 /* Returns true and a message if `text` is the name of an omitted protocol followed by `suffix`. */
 bool protocol_is_omitted(const struct protocol_list *list, const char *text, const char *suffix,
-                         char *message, size_t message_size);
+                         struct error *error);
 
 #endif

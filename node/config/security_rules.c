@@ -204,7 +204,7 @@ bool security_find_exposure(const struct node_config *config, char exposure[SECU
     return false;
 }
 
-int security_config_check(const struct node_config *config, char *message, size_t message_size)
+int security_config_check(const struct node_config *config, struct error *error)
 {
     const struct security_config *s = &config->security;
     struct listener_list listeners;
@@ -213,18 +213,16 @@ int security_config_check(const struct node_config *config, char *message, size_
                               access_problem(s)};
     for (size_t i = 0; i < sizeof(problems) / sizeof(problems[0]); i++) {
         if (problems[i] != NULL) {
-            snprintf(message, message_size, "%s", problems[i]);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG, "%s", problems[i]);
         }
     }
     char exposure[SECURITY_EXPOSURE_SIZE];
     if (s->insecure || !security_find_exposure(config, exposure))
         return 0;
-    snprintf(
-        message, message_size,
+    return error_set(
+        error, ERR_INVALID_CONFIG,
         "%s, so anyone on the network could read, change or delete data. Run `flotilla init` to create keys "
         "and a secure configuration, or set `insecure: true` (--insecure true, FLOTILLA_INSECURE=true) to "
         "accept the risk",
         exposure);
-    return ERR_INVALID_CONFIG;
 }

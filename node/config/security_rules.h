@@ -13,7 +13,7 @@ enum { SECURITY_EXPOSURE_SIZE = LISTENER_LABEL_SIZE + ADDRESS_HOST_SIZE + 64 };
 /* Derives peer-security and access-control if they are not set. */
 void security_config_complete(struct security_config *security);
 /* Checks a configuration whose defaults are derived. Returns 0, or ERR_INVALID_CONFIG and a message. */
-int security_config_check(const struct node_config *config, char *message, size_t message_size);
+int security_config_check(const struct node_config *config, struct error *error);
 /* Returns true if a port can be reached from other machines and is not fully secured, and describes the first
  * such port in `exposure`. */
 bool security_find_exposure(const struct node_config *config, char exposure[SECURITY_EXPOSURE_SIZE]);

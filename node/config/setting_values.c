@@ -123,37 +123,34 @@ static bool parse_peer(char *text, struct config_peer *peer)
     *at = *colon = '\0';
     if (!parse_quantity(text, no_units, &id) || id == 0 || id > 65535 || !parse_port(colon + 1, &peer->port))
         return false;
-    char reason[160];
-    if (host_parse(at + 1, peer->host, reason, sizeof(reason)) != 0 || peer->host[0] == '\0')
+    if (host_parse(at + 1, peer->host, NULL) != 0 || peer->host[0] == '\0')
         return false;
     peer->id = (uint32_t)id;
     return true;
 }
 
-static int check_peer_unique(const struct node_config *config, const struct config_peer *peer, char *message,
-                             size_t message_size)
+static int check_peer_unique(const struct node_config *config, const struct config_peer *peer,
+                             struct error *error)
 {
     for (unsigned i = 0; i < config->peer_count; i++) {
         const struct config_peer *other = &config->peers[i];
         if (other->id == peer->id) {
-            snprintf(message, message_size, "node %" PRIu32 " is listed twice", peer->id);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG, "node %" PRIu32 " is listed twice", peer->id);
         }
         if (other->port == peer->port && strcmp(other->host, peer->host) == 0) {
-            snprintf(message, message_size, "nodes %" PRIu32 " and %" PRIu32 " have the same address %s:%u",
-                     other->id, peer->id, peer->host, peer->port);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "nodes %" PRIu32 " and %" PRIu32 " have the same address %s:%u", other->id,
+                             peer->id, peer->host, peer->port);
         }
     }
     return 0;
 }
 
-static int set_peers(struct node_config *config, const char *text, char *message, size_t message_size)
+static int set_peers(struct node_config *config, const char *text, struct error *error)
 {
     char copy[CONFIG_PEERS_MAX * 300];
     if (strlen(text) >= sizeof(copy)) {
-        snprintf(message, message_size, "the list is too long (%zu characters)", strlen(text));
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "the list is too long (%zu characters)", strlen(text));
     }
     memcpy(copy, text, strlen(text) + 1);
     config->peer_count = 0;
@@ -164,15 +161,13 @@ static int set_peers(struct node_config *config, const char *text, char *message
         char original[80];
         snprintf(original, sizeof(original), "%s", item);
         if (!parse_peer(item, &peer)) {
-            snprintf(message, message_size,
-                     "\"%s\" is not a peer; use ID@HOST:PORT, for example 2@10.0.0.2:9292", original);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "\"%s\" is not a peer; use ID@HOST:PORT, for example 2@10.0.0.2:9292", original);
         }
         if (config->peer_count == CONFIG_PEERS_MAX) {
-            snprintf(message, message_size, "more than %d peers", CONFIG_PEERS_MAX);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG, "more than %d peers", CONFIG_PEERS_MAX);
         }
-        int rv = check_peer_unique(config, &peer, message, message_size);
+        int rv = check_peer_unique(config, &peer, error);
         if (rv != 0)
             return rv;
         config->peers[config->peer_count++] = peer;
@@ -180,27 +175,25 @@ static int set_peers(struct node_config *config, const char *text, char *message
     return 0;
 }
 
-static int set_join(struct node_config *config, const char *text, char *message, size_t message_size)
+static int set_join(struct node_config *config, const char *text, struct error *error)
 {
     config->join_count = 0;
     do {
-        char item[ADDRESS_TEXT_SIZE + 1], reason[160];
+        char item[ADDRESS_TEXT_SIZE + 1];
         struct address address;
         text += strspn(text, " ");
         size_t size = strcspn(text, ",");
         snprintf(item, sizeof(item), "%.*s", (int)size, text);
         text += size;
-        if (address_parse(item, &address, reason, sizeof(reason)) != 0 || address.host[0] == '\0' ||
-            address.port == 0) {
-            snprintf(message, message_size,
-                     "\"%.80s\" is not the address of a peer port; use HOST:PORT, for example 10.0.0.2:9292",
-                     item);
-            return ERR_INVALID_CONFIG;
+        if (address_parse(item, &address, NULL) != 0 || address.host[0] == '\0' || address.port == 0) {
+            return error_set(
+                error, ERR_INVALID_CONFIG,
+                "\"%.80s\" is not the address of a peer port; use HOST:PORT, for example 10.0.0.2:9292",
+                item);
         }
         if (config->join_count == CONFIG_PEERS_MAX) {
-            snprintf(message, message_size, "more than %d addresses; any one running node is enough",
-                     CONFIG_PEERS_MAX);
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "more than %d addresses; any one running node is enough", CONFIG_PEERS_MAX);
         }
         config->join[config->join_count++] = address;
     } while (*text++ == ',');
@@ -209,28 +202,24 @@ static int set_join(struct node_config *config, const char *text, char *message,
 
 /* ---- other types ---- */
 
-static int set_text(const struct setting *s, void *field, const char *text, char *message,
-                    size_t message_size)
+static int set_text(const struct setting *s, void *field, const char *text, struct error *error)
 {
     size_t size = strlen(text);
     for (size_t i = 0; i < size; i++) {
         if ((unsigned char)text[i] < 0x20 || text[i] == 0x7f) {
-            snprintf(message, message_size, "the value holds a control character");
-            return ERR_INVALID_CONFIG;
+            return error_set(error, ERR_INVALID_CONFIG, "the value holds a control character");
         }
     }
     if (size < s->min || size >= s->capacity) {
         char range[64];
         setting_range(s, range, sizeof(range));
-        snprintf(message, message_size, "the value has %zu characters; allowed: %s", size, range);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "the value has %zu characters; allowed: %s", size, range);
     }
     memcpy(field, text, size + 1);
     return 0;
 }
 
-static int set_choice(const struct setting *s, void *field, const char *text, char *message,
-                      size_t message_size)
+static int set_choice(const struct setting *s, void *field, const char *text, struct error *error)
 {
     ASSERT(s->capacity == sizeof(unsigned));
     for (unsigned i = 0; s->choices[i] != NULL; i++) {
@@ -241,28 +230,25 @@ static int set_choice(const struct setting *s, void *field, const char *text, ch
     }
     char range[96];
     setting_range(s, range, sizeof(range));
-    snprintf(message, message_size, "\"%.40s\" is not supported; allowed: %s", text, range);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "\"%.40s\" is not supported; allowed: %s", text, range);
 }
 
-static int set_level(struct node_config *config, const char *text, char *message, size_t message_size)
+static int set_level(struct node_config *config, const char *text, struct error *error)
 {
     int level = log_level_parse(text);
     if (level < 0) {
-        snprintf(message, message_size,
-                 "\"%.40s\" is not a log level; allowed: trace, debug, info, warn, error", text);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "\"%.40s\" is not a log level; allowed: trace, debug, info, warn, error", text);
     }
     config->log_level = (enum log_level)level;
     return 0;
 }
 
-static int set_switch(bool *field, const char *text, char *message, size_t message_size)
+static int set_switch(bool *field, const char *text, struct error *error)
 {
     bool on = strcmp(text, "true") == 0;
     if (!on && strcmp(text, "false") != 0) {
-        snprintf(message, message_size, "\"%.40s\" is neither true nor false", text);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "\"%.40s\" is neither true nor false", text);
     }
     *field = on;
     return 0;
@@ -296,55 +282,51 @@ static bool parse_value(enum setting_kind kind, const char *text, uint64_t *valu
     return true;
 }
 
-static int set_number(const struct setting *s, void *field, const char *text, char *message,
-                      size_t message_size)
+static int set_number(const struct setting *s, void *field, const char *text, struct error *error)
 {
     char range[64];
     uint64_t value;
     setting_range(s, range, sizeof(range));
     if (!parse_value(s->kind, text, &value)) {
-        snprintf(message, message_size, "\"%.40s\" is not %s; allowed: %s", text, expected_form(s->kind),
-                 range);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "\"%.40s\" is not %s; allowed: %s", text,
+                         expected_form(s->kind), range);
     }
     if (value < s->min || value > s->max) {
-        snprintf(message, message_size, "%.40s is out of range; allowed: %s", text, range);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "%.40s is out of range; allowed: %s", text, range);
     }
     store_number(s, field, value);
     return 0;
 }
 
-int setting_set(const struct setting *s, struct node_config *config, const char *text, char *message,
-                size_t message_size)
+int setting_set(const struct setting *s, struct node_config *config, const char *text, struct error *error)
 {
     void *field = (char *)config + s->field;
     switch (s->kind) {
     case SETTING_TEXT:
     case SETTING_PATH:
-        return set_text(s, field, text, message, message_size);
+        return set_text(s, field, text, error);
     case SETTING_CHOICE:
-        return set_choice(s, field, text, message, message_size);
+        return set_choice(s, field, text, error);
     case SETTING_HOST:
-        return host_parse(text, field, message, message_size);
+        return host_parse(text, field, error);
     case SETTING_LISTENERS:
         config->listeners.count = 0;
-        return listener_list_parse(&config->listeners, config->protocols, text, message, message_size);
+        return listener_list_parse(&config->listeners, config->protocols, text, error);
     case SETTING_JOIN:
-        return set_join(config, text, message, message_size);
+        return set_join(config, text, error);
     case SETTING_PEERS:
-        return set_peers(config, text, message, message_size);
+        return set_peers(config, text, error);
     case SETTING_SWITCH:
-        return set_switch(field, text, message, message_size);
+        return set_switch(field, text, error);
     case SETTING_CORES:
         if (strcmp(text, "auto") != 0)
-            return set_number(s, field, text, message, message_size);
+            return set_number(s, field, text, error);
         config->cores = CONFIG_CORES_AUTO;
         return 0;
     case SETTING_LEVEL:
-        return set_level(config, text, message, message_size);
+        return set_level(config, text, error);
     default:
-        return set_number(s, field, text, message, message_size);
+        return set_number(s, field, text, error);
     }
 }
 

@@ -440,39 +440,36 @@ static const char *settings_nearest(const struct settings_table *t, const char *
 }
 
 static int unknown_setting(const struct settings_table *t, const char *name, const char *origin,
-                           char *message, size_t message_size)
+                           struct error *error)
 {
     const char *nearest = settings_nearest(t, name);
     if (nearest != NULL)
-        snprintf(message, message_size, "%s: unknown setting \"%.80s\"; did you mean \"%s\"?", origin, name,
-                 nearest);
+        error_set(error, ERR_INVALID_CONFIG, "%s: unknown setting \"%.80s\"; did you mean \"%s\"?", origin,
+                  name, nearest);
     else
-        snprintf(message, message_size,
-                 "%s: unknown setting \"%.80s\"; flotillad --help-all lists the known ones", origin, name);
+        error_set(error, ERR_INVALID_CONFIG,
+                  "%s: unknown setting \"%.80s\"; flotillad --help-all lists the known ones", origin, name);
     return ERR_INVALID_CONFIG;
 }
 
 int settings_assign(struct settings_state *state, const char *name, const char *text,
-                    enum setting_source source, const char *origin, char *message, size_t message_size)
+                    enum setting_source source, const char *origin, struct error *error)
 {
-    char reason[320];
-    if (protocol_is_omitted(state->config->protocols, name, "-port", reason, sizeof(reason))) {
-        snprintf(message, message_size, "%s: %s: %s", origin, name, reason);
-        return ERR_INVALID_CONFIG;
+    struct error cause;
+    if (protocol_is_omitted(state->config->protocols, name, "-port", &cause)) {
+        return error_set(error, ERR_INVALID_CONFIG, "%s: %s: %s", origin, name, error_describe(&cause));
     }
     struct settings_table t;
     settings_table_init(&t, state->config->protocols);
     const struct setting *s = find_among(t.items, t.count, name);
     if (s == NULL)
-        return unknown_setting(&t, name, origin, message, message_size);
+        return unknown_setting(&t, name, origin, error);
     enum setting_source *seen = &state->source[s - t.items];
     if (*seen == source) {
-        snprintf(message, message_size, "%s: \"%s\" is set twice", origin, name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "%s: \"%s\" is set twice", origin, name);
     }
-    if (setting_set(s, state->config, text, reason, sizeof(reason)) != 0) {
-        snprintf(message, message_size, "%s: %s: %s", origin, name, reason);
-        return ERR_INVALID_CONFIG;
+    if (setting_set(s, state->config, text, &cause) != 0) {
+        return error_set(error, ERR_INVALID_CONFIG, "%s: %s: %s", origin, name, error_describe(&cause));
     }
     *seen = source;
     return 0;

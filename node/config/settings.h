@@ -54,8 +54,7 @@ const struct setting *settings_find(const char *name);
 
 /* Parses `text` into the setting's field. Returns 0, or ERR_INVALID_CONFIG and a message with the value and
  * the allowed range. The caller adds the setting's name. */
-int setting_set(const struct setting *s, struct node_config *config, const char *text, char *message,
-                size_t message_size);
+int setting_set(const struct setting *s, struct node_config *config, const char *text, struct error *error);
 /* Returns the value in the syntax of setting_set, or "" if it is not set. The caller frees it. */
 char *setting_format(const struct setting *s, const struct node_config *config);
 /* Formats the allowed values, for example "64KiB to 1GiB" or "trace, debug, info, warn, error". */
@@ -71,10 +70,10 @@ struct settings_state {
 /* Sets a setting by name. Returns 0, or ERR_INVALID_CONFIG and a message that begins with `origin`, such as
  * "flotilla.yaml line 3" or "the command line". */
 int settings_assign(struct settings_state *state, const char *name, const char *text,
-                    enum setting_source source, const char *origin, char *message, size_t message_size);
+                    enum setting_source source, const char *origin, struct error *error);
 enum setting_source settings_source(const struct settings_state *state, const char *name);
 
 /* Applies the settings in the YAML file at `path`. Returns 0, or ERR_INVALID_CONFIG and a message. */
-int config_file_load(struct settings_state *state, const char *path, char *message, size_t message_size);
+int config_file_load(struct settings_state *state, const char *path, struct error *error);
 
 #endif

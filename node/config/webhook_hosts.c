@@ -50,17 +50,17 @@ static const char *read_entry(const char *text, struct entry *e)
     return is_suffix == e->is_wildcard && (separators > 0 || *text == '\0') ? text + separators : NULL;
 }
 
-int webhook_hosts_validate(const char *hosts, char *message, size_t message_size)
+int webhook_hosts_validate(const char *hosts, struct error *error)
 {
     struct entry entry;
     for (const char *next; *hosts != '\0'; hosts = next) {
         if ((next = read_entry(hosts, &entry)) != NULL)
             continue;
-        snprintf(message, message_size,
-                 "webhook-hosts has the invalid entry '%.*s'; write hosts without a scheme or a path, as in "
-                 "hooks.example.com,*.example.org,10.0.0.7:8080,localhost:*",
-                 (int)strcspn(hosts, SEPARATORS), hosts);
-        return ERR_INVALID_CONFIG;
+        return error_set(
+            error, ERR_INVALID_CONFIG,
+            "webhook-hosts has the invalid entry '%.*s'; write hosts without a scheme or a path, as in "
+            "hooks.example.com,*.example.org,10.0.0.7:8080,localhost:*",
+            (int)strcspn(hosts, SEPARATORS), hosts);
     }
     return 0;
 }

@@ -8,12 +8,13 @@
 #ifndef CONFIG_WEBHOOK_HOSTS_H
 #define CONFIG_WEBHOOK_HOSTS_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 /* Returns 0, or ERR_INVALID_CONFIG and a message. */
-int webhook_hosts_validate(const char *hosts, char *message, size_t message_size);
+int webhook_hosts_validate(const char *hosts, struct error *error);
 
 struct url_verdict {
     /* True if only a wildcard allows the host. Others may control such a name, and point it at any address.

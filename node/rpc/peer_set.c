@@ -207,9 +207,8 @@ static void address_set(struct peer_address *a, const char *host, uint32_t port)
 
 static bool address_is_valid(const char *host, uint32_t port)
 {
-    char parsed[ADDRESS_HOST_SIZE], message[200];
-    return host[0] != '\0' && port > 0 && port <= UINT16_MAX &&
-           host_parse(host, parsed, message, sizeof message) == 0;
+    char parsed[ADDRESS_HOST_SIZE];
+    return host[0] != '\0' && port > 0 && port <= UINT16_MAX && host_parse(host, parsed, NULL) == 0;
 }
 
 /* Gossip that is newer than the known address stays, because it may never be repeated. */

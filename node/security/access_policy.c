@@ -62,12 +62,11 @@ static const struct action *actions_of(const struct access_policy *policy)
     return policy->kind == ACCESS_POLICY_QUEUE ? queue_actions : topic_actions;
 }
 
-__attribute__((format(printf, 3, 4))) static bool reject(char *reason, size_t reason_size, const char *format,
-                                                         ...)
+__attribute__((format(printf, 2, 3))) static bool reject(struct error *error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, reason_size, format, arguments);
+    error_vset(error, ERR_INVALID_CONFIG, format, arguments);
     va_end(arguments);
     return false;
 }
@@ -309,7 +308,7 @@ static bool is_text_list(json_t *values)
 }
 
 /* In AWS, a star in a shorter pattern can span several parts, which arn_matches supports only at the end. */
-static bool check_arns(json_t *arns, char *reason, size_t size)
+static bool check_arns(json_t *arns, struct error *error)
 {
     for (size_t i = 0; i < count_of(arns); i++) {
         const char *last = text_at(arns, i);
@@ -317,25 +316,25 @@ static bool check_arns(json_t *arns, char *reason, size_t size)
         for (const char *colon; (colon = strchr(last, ':')) != NULL; last = colon + 1)
             parts++;
         if (parts < ARN_PARTS && strcmp(last, "*") != 0)
-            return reject(reason, size, "the ARN %.80s must have six parts, or end with the part *",
+            return reject(error, "the ARN %.80s must have six parts, or end with the part *",
                           text_at(arns, i));
     }
     return true;
 }
 
-static bool check_values(struct comparison c, json_t *values, char *reason, size_t size)
+static bool check_values(struct comparison c, json_t *values, struct error *error)
 {
     if (c.kind == COMPARE_ARN)
-        return check_arns(values, reason, size);
+        return check_arns(values, error);
     for (size_t i = 0; i < count_of(values); i++)
         if (!has_text(item_at(values, i), "true") && !has_text(item_at(values, i), "false"))
-            return reject(reason, size, "the value %.40s must be true or false", text_at(values, i));
+            return reject(error, "the value %.40s must be true or false", text_at(values, i));
     return true;
 }
 
 /* An Allow may name the accounts and callers that it is for, because it grants them nothing. With any other
  * condition, its author expects a protection. */
-static bool check_conditions(json_t *statement, char *reason, size_t size)
+static bool check_conditions(json_t *statement, struct error *error)
 {
     static const char *const identities[] = {
         "aws:SourceAccount",  "aws:SourceOwner",  "aws:SourceOrgID",     "aws:PrincipalAccount",
@@ -343,35 +342,32 @@ static bool check_conditions(json_t *statement, char *reason, size_t size)
     const char *operation, *name;
     json_t *conditions = json_object_get(statement, "Condition"), *tests, *values;
     if (conditions != NULL && !json_is_object(conditions))
-        return reject(reason, size, "Condition must be an object");
+        return reject(error, "Condition must be an object");
     json_object_foreach (conditions, operation, tests) {
         if (!json_is_object(tests))
-            return reject(reason, size, "the operator %.40s must have an object", operation);
+            return reject(error, "the operator %.40s must have an object", operation);
         json_object_foreach (tests, name, values) {
             if (!is_denial(statement) && is_listed(identities, name))
                 continue;
             if (!is_evaluated(comparison_of(operation), key_of(name)) || !is_text_list(values))
-                return reject(reason, size,
-                              "the condition %.40s on %.40s cannot be enforced; use `flotilla acl`",
+                return reject(error, "the condition %.40s on %.40s cannot be enforced; use `flotilla acl`",
                               operation, name);
-            if (!check_values(comparison_of(operation), values, reason, size))
+            if (!check_values(comparison_of(operation), values, error))
                 return false;
             if (!is_denial(statement) && key_of(name) == KEY_SECURE_TRANSPORT)
-                return reject(reason, size, "an Allow does not restrict clients; use a Deny for %s false",
-                              name);
+                return reject(error, "an Allow does not restrict clients; use a Deny for %s false", name);
         }
     }
     return true;
 }
 
-static bool check_denial(const struct access_policy *policy, json_t *statement, char *reason, size_t size)
+static bool check_denial(const struct access_policy *policy, json_t *statement, struct error *error)
 {
     if (!is_for_everyone(statement) || json_object_get(statement, "NotPrincipal") != NULL)
-        return reject(reason, size,
-                      "a Deny needs the Principal \"*\"; deny rights to users with `flotilla acl`");
+        return reject(error, "a Deny needs the Principal \"*\"; deny rights to users with `flotilla acl`");
     if (json_object_get(statement, "NotResource") != NULL || strstr(policy->text, "${") != NULL)
-        return reject(reason, size, "a Deny cannot be enforced with NotResource or variables");
-    if (!check_arns(json_object_get(statement, "Resource"), reason, size))
+        return reject(error, "a Deny cannot be enforced with NotResource or variables");
+    if (!check_arns(json_object_get(statement, "Resource"), error))
         return false;
     json_t *patterns = json_object_get(statement, "Action");
     for (size_t i = 0; i < count_of(patterns); i++) {
@@ -379,17 +375,17 @@ static bool check_denial(const struct access_policy *policy, json_t *statement, 
         while (a->name != NULL && !action_matches(text_at(patterns, i), a))
             a++;
         if (a->name == NULL)
-            return reject(reason, size, "the action %.64s cannot be denied", text_at(patterns, i));
+            return reject(error, "the action %.64s cannot be denied", text_at(patterns, i));
     }
     uint32_t rights = rights_of(policy, statement);
     for (const struct action *a = actions_of(policy); a->name != NULL; a++)
         if ((rights & 1u << a->right) && !a->is_implied && !covers(statement, a))
-            return reject(reason, size, "a Deny takes away the whole right to %s, so it must also name %s",
+            return reject(error, "a Deny takes away the whole right to %s, so it must also name %s",
                           acl_operation_name(a->right), a->name);
     return true;
 }
 
-static bool check_statement(const struct access_policy *policy, json_t *statement, char *reason, size_t size)
+static bool check_statement(const struct access_policy *policy, json_t *statement, struct error *error)
 {
     static const char *const members[] = {"Sid",       "Effect",   "Principal",   "NotPrincipal", "Action",
                                           "NotAction", "Resource", "NotResource", "Condition",    NULL};
@@ -400,37 +396,36 @@ static bool check_statement(const struct access_policy *policy, json_t *statemen
         while (*member != NULL && strcmp(*member, name) != 0)
             member++;
         if (*member == NULL)
-            return reject(reason, size, "a statement has the unknown element %.40s", name);
+            return reject(error, "a statement has the unknown element %.40s", name);
         if ((strstr(name, "Action") != NULL || strstr(name, "Resource") != NULL) && !is_text_list(value))
-            return reject(reason, size, "%s must be a string or a list of strings", name);
+            return reject(error, "%s must be a string or a list of strings", name);
     }
     if (!is_denial(statement) && !has_text(json_object_get(statement, "Effect"), "Allow"))
-        return reject(reason, size, "a statement needs the Effect Allow or Deny");
+        return reject(error, "a statement needs the Effect Allow or Deny");
     if ((json_object_get(statement, "Action") == NULL) == (json_object_get(statement, "NotAction") == NULL))
-        return reject(reason, size, "a statement needs either Action or NotAction");
-    return check_conditions(statement, reason, size) &&
-           (!is_denial(statement) || check_denial(policy, statement, reason, size));
+        return reject(error, "a statement needs either Action or NotAction");
+    return check_conditions(statement, error) &&
+           (!is_denial(statement) || check_denial(policy, statement, error));
 }
 
-bool access_policy_check(const struct access_policy *policy, char *reason, size_t reason_size)
+bool access_policy_check(const struct access_policy *policy, struct error *error)
 {
     if (policy->text == NULL)
         return true;
     if (strlen(policy->text) > ACCESS_POLICY_BYTES_MAX)
-        return reject(reason, reason_size, "a policy may have at most %d bytes", ACCESS_POLICY_BYTES_MAX);
+        return reject(error, "a policy may have at most %d bytes", ACCESS_POLICY_BYTES_MAX);
     json_t *document = json_loads(policy->text, JSON_REJECT_DUPLICATES, NULL);
     json_t *statements = json_object_get(document, "Statement");
-    bool is_valid =
-        statements != NULL || reject(reason, reason_size, "it must be a JSON object with a Statement");
+    bool is_valid = statements != NULL || reject(error, "it must be a JSON object with a Statement");
     for (size_t i = 0; is_valid && i < count_of(statements); i++)
-        is_valid = check_statement(policy, item_at(statements, i), reason, reason_size);
+        is_valid = check_statement(policy, item_at(statements, i), error);
     json_decref(document);
     return is_valid;
 }
 
 /* ---- the sources of dead letters ---- */
 
-bool redrive_policy_check(const char *text, char *reason, size_t reason_size)
+bool redrive_policy_check(const char *text, struct error *error)
 {
     const char *permission = "";
     json_t *policy = json_text_load_small(text, JSON_REJECT_DUPLICATES), *sources = NULL;
@@ -444,7 +439,7 @@ bool redrive_policy_check(const char *text, char *reason, size_t reason_size)
                     (json_is_null(sources) || count_of(sources) == 0);
     json_decref(policy);
     return is_valid ||
-           reject(reason, reason_size,
+           reject(error,
                   "redrivePermission must be allowAll, denyAll, or byQueue with 1 to %d sourceQueueArns",
                   REDRIVE_SOURCES_MAX);
 }

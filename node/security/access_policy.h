@@ -7,6 +7,7 @@
 #ifndef SECURITY_ACCESS_POLICY_H
 #define SECURITY_ACCESS_POLICY_H
 
+#include "proto/error.h"
 #include "proto/security/acl.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -32,7 +33,7 @@ struct access_policy_caller {
 };
 
 /* Returns false, with the reason, if the policy is malformed or cannot be enforced. */
-bool access_policy_check(const struct access_policy *policy, char *reason, size_t reason_size);
+bool access_policy_check(const struct access_policy *policy, struct error *error);
 /* Returns the rights that the policy takes from the caller, as the bits `1 << operation`. On a topic, Publish
  * is ACL_WRITE and Subscribe is ACL_READ. A topic also loses ACL_WRITE on a queue whose policy allows only
  * other sources to send. A text that is not a policy denies nothing. */
@@ -40,7 +41,7 @@ uint32_t access_policy_denied(const struct access_policy *policy, const struct a
 
 /* A queue's RedriveAllowPolicy. The first returns false, with the reason, if it is malformed. The second
  * returns true if the queue `source` may send its dead letters there; `text` may be NULL. */
-bool redrive_policy_check(const char *text, char *reason, size_t reason_size);
+bool redrive_policy_check(const char *text, struct error *error);
 bool redrive_policy_allows(const char *text, const char *source);
 
 #endif

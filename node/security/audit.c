@@ -319,7 +319,7 @@ bool audit_record(struct audit *a, const struct audit_event *event)
 }
 
 int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,
-               const struct node_config *config, struct audit **audit, char *message, size_t message_size)
+               const struct node_config *config, struct audit **audit, struct error *error)
 {
     const struct security_config *security = &config->security;
     *audit = NULL;
@@ -336,9 +336,9 @@ int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,
     int rv = env_file_open(env, a->file->path, ENV_WRITE | ENV_CREATE, &file);
     /* A node must be able to start on a full disk. The worker then reports the error and retries. */
     if (rv != 0 && rv != ERR_NO_SPACE) {
-        snprintf(message, message_size,
-                 "audit-log-file %s: %s. Choose a regular file in a directory that the node can write to",
-                 a->file->path, error_text(rv));
+        error_set(error, rv,
+                  "audit-log-file %s: %s. Choose a regular file in a directory that the node can write to",
+                  a->file->path, error_text(rv));
         audit_free(a);
         return rv;
     }

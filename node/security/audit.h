@@ -46,7 +46,7 @@ void audit_file_destroy(struct audit_file *file);
 /* Opens the file that `config` names. Sets `*audit` to NULL if the node keeps no audit log. Returns 0, or an
  * error and a message. */
 int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,
-               const struct node_config *config, struct audit **audit, char *message, size_t message_size);
+               const struct node_config *config, struct audit **audit, struct error *error);
 /* Records an event. Returns false if the event was dropped, or if `audit` is NULL. */
 bool audit_record(struct audit *audit, const struct audit_event *event);
 /* Writes the remaining events, frees `audit` and calls `closed`, possibly before it returns. Accepts NULL. */

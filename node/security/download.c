@@ -27,8 +27,8 @@ void download_library_close(void)
 /* libcurl resolves "localhost" itself, always to a loopback address. */
 static bool names_loopback(const char *url_host)
 {
-    char host[ADDRESS_HOST_SIZE], message[1];
-    return host_parse(url_host, host, message, sizeof(message)) == 0 && host_is_loopback(host);
+    char host[ADDRESS_HOST_SIZE];
+    return host_parse(url_host, host, NULL) == 0 && host_is_loopback(host);
 }
 
 const char *download_check_url(const char *url, bool *is_file)

@@ -74,11 +74,10 @@ bool key_source_init_outbound(struct key_source *source, const struct node_confi
     return files[index].path[0] != '\0';
 }
 
-static int reject(const struct key_file *file, const char *reason, char message[KEY_MESSAGE_SIZE])
+static int reject(const struct key_file *file, const char *reason, struct error *error)
 {
-    snprintf(message, KEY_MESSAGE_SIZE, "%s: can't use %s: %s", file->setting, secret_safe_path(file->path),
-             reason);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "%s: can't use %s: %s", file->setting,
+                     secret_safe_path(file->path), reason);
 }
 
 /* ---- reading ---- */
@@ -113,14 +112,13 @@ static const char *read_file(struct key_set *set, struct env *env, const char *p
     return reason;
 }
 
-int key_set_read(struct key_set *set, struct env *env, const struct key_source *source,
-                 char message[KEY_MESSAGE_SIZE])
+int key_set_read(struct key_set *set, struct env *env, const struct key_source *source, struct error *error)
 {
     for (enum tls_part part = 0; part < TLS_PARTS; part++) {
         const struct key_file *file = &source->files[part];
         const char *reason = file->path[0] != '\0' ? read_file(set, env, file->path, part) : NULL;
         if (reason != NULL)
-            return reject(file, reason, message);
+            return reject(file, reason, error);
     }
     return 0;
 }
@@ -179,18 +177,18 @@ static bool has_uri(struct tls_pem certificate, const char *uri)
 }
 
 static int use_secrets(const struct key_set *set, const struct key_source *source,
-                       struct tls_options *options, char message[KEY_MESSAGE_SIZE])
+                       struct tls_options *options, struct error *error)
 {
     if (parse_secrets(set->texts[TLS_PART_PSKS], options))
         return 0;
     return reject(&source->files[TLS_PART_PSKS],
                   "it must contain one or two lines of 64 hexadecimal digits; create one with "
                   "`openssl rand -hex 32`",
-                  message);
+                  error);
 }
 
 static int use_certificates(struct key_set *set, const struct key_source *source, int64_t now_ms,
-                            struct tls_options *options, char message[KEY_MESSAGE_SIZE])
+                            struct tls_options *options, struct error *error)
 {
     options->certificate = set->texts[TLS_PART_CERTIFICATE];
     options->key = set->texts[TLS_PART_KEY];
@@ -198,7 +196,7 @@ static int use_certificates(struct key_set *set, const struct key_source *source
     options->crls = set->texts[TLS_PART_CRLS];
     options->crl_signers = set->texts[TLS_PART_CRL_SIGNERS];
     if (tls_check_certificates(options, now_ms, &set->report) != 0)
-        return reject(&source->files[set->report.faulty_part], set->report.reason, message);
+        return reject(&source->files[set->report.faulty_part], set->report.reason, error);
     if (source->kind == TLS_FOR_CLIENTS || has_uri(options->certificate, source->peer_uri))
         return 0;
     char reason[TLS_NAME_SIZE + 128];
@@ -206,7 +204,7 @@ static int use_certificates(struct key_set *set, const struct key_source *source
         reason, sizeof(reason),
         "the certificate does not name this cluster and node; it needs the subject alternative name URI:%s",
         source->peer_uri);
-    return reject(&source->files[TLS_PART_CERTIFICATE], reason, message);
+    return reject(&source->files[TLS_PART_CERTIFICATE], reason, error);
 }
 
 /* ---- building ---- */
@@ -219,13 +217,13 @@ static bool needs_context(const struct key_set *set, enum tls_kind kind, enum tl
 }
 
 int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
-                  char message[KEY_MESSAGE_SIZE])
+                  struct error *error)
 {
     if (source->is_outbound) {
         set->report.authority_expiry_ms = tls_pem_trust_expiry_ms(set->texts[TLS_PART_AUTHORITIES], now_ms);
         if (set->report.authority_expiry_ms != 0)
             return 0;
-        return reject(&source->files[TLS_PART_AUTHORITIES], "it has no valid certificate", message);
+        return reject(&source->files[TLS_PART_AUTHORITIES], "it has no valid certificate", error);
     }
 
     bool for_peers = source->kind == TLS_FOR_PEERS;
@@ -234,15 +232,14 @@ int key_set_build(struct key_set *set, struct tls *tls, const struct key_source 
                                   .only_tls_1_3 = for_peers};
     bool has_secret = set->texts[TLS_PART_PSKS].size > 0;
     bool has_certificate = !has_secret || set->texts[TLS_PART_CERTIFICATE].size > 0;
-    int rv = has_secret ? use_secrets(set, source, &options, message) : 0;
+    int rv = has_secret ? use_secrets(set, source, &options, error) : 0;
     if (rv == 0 && has_certificate)
-        rv = use_certificates(set, source, now_ms, &options, message);
+        rv = use_certificates(set, source, now_ms, &options, error);
     for (options.verify = 0; rv == 0 && options.verify <= TLS_VERIFY_REQUIRED; options.verify++) {
-        char reason[256];
         if (needs_context(set, source->kind, options.verify) &&
-            tls_context_create(tls, &options, &set->contexts[options.verify], reason, sizeof(reason)) != 0)
-            rv = reject(&source->files[has_certificate ? TLS_PART_CERTIFICATE : TLS_PART_PSKS], reason,
-                        message);
+            tls_context_create(tls, &options, &set->contexts[options.verify], error) != 0)
+            rv = reject(&source->files[has_certificate ? TLS_PART_CERTIFICATE : TLS_PART_PSKS],
+                        error_describe(error), error);
     }
     OPENSSL_cleanse(options.psks, sizeof(options.psks));
     return rv;

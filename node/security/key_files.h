@@ -7,8 +7,7 @@
 #include "node/config/config.h"
 #include "node/env/tls/tls.h"
 #include "node/security/key_findings.h"
-
-enum { KEY_MESSAGE_SIZE = CONFIG_PATH_SIZE + 512 };
+#include "proto/error.h"
 
 struct key_file {
     const char *setting;
@@ -50,10 +49,9 @@ struct key_set {
 
 /* These functions return 0, or ERR_INVALID_CONFIG and a message with the setting, the file and the reason.
  * The caller must close the set in both cases. */
-int key_set_read(struct key_set *set, struct env *env, const struct key_source *source,
-                 char message[KEY_MESSAGE_SIZE]);
+int key_set_read(struct key_set *set, struct env *env, const struct key_source *source, struct error *error);
 int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
-                  char message[KEY_MESSAGE_SIZE]);
+                  struct error *error);
 
 /* Computes the notices of a set that was built. */
 void key_set_schedule_notices(struct key_set *set);

@@ -27,7 +27,7 @@ struct load {
     int status;
     bool has_changed;
     struct key_set keys;
-    char message[KEY_MESSAGE_SIZE];
+    struct error error;
 };
 
 /* The keys of one kind of connection. */
@@ -38,7 +38,7 @@ struct slot {
     uint8_t digest[KEY_DIGEST_SIZE];
     struct load *load;              /* The job in flight, or NULL. */
     bool must_check_again;          /* A check was requested after that job had started. */
-    char failure[KEY_MESSAGE_SIZE]; /* Why the last check failed; empty if it succeeded. */
+    char failure[ERROR_MESSAGE_SIZE]; /* Why the last check failed; empty if it succeeded. */
     int64_t checked_ms;             /* The wall time at which the last completed check began. */
     bool has_reported_stale_crl;
     uint64_t reloads;
@@ -89,7 +89,7 @@ static void load_run(struct env_work *job)
 {
     struct load *load = container_of(job, struct load, job);
     uint8_t digest[KEY_DIGEST_SIZE];
-    load->status = key_set_read(&load->keys, load->env, &load->source, load->message);
+    load->status = key_set_read(&load->keys, load->env, &load->source, &load->error);
     if (load->status != 0)
         return;
     key_set_digest(&load->keys, digest);
@@ -98,7 +98,7 @@ static void load_run(struct env_work *job)
     if (!load->has_changed)
         return;
 
-    load->status = key_set_build(&load->keys, load->tls, &load->source, load->now_ms, load->message);
+    load->status = key_set_build(&load->keys, load->tls, &load->source, load->now_ms, &load->error);
     if (load->status == 0)
         key_set_schedule_notices(&load->keys);
 }
@@ -177,7 +177,7 @@ static void adopt(struct slot *slot, struct load *load)
 /* Reports each distinct failure once, although every check repeats it. */
 static void report_failure(struct slot *slot, const char *message)
 {
-    char reason[KEY_MESSAGE_SIZE];
+    char reason[ERROR_MESSAGE_SIZE];
     if (strcmp(slot->failure, message) == 0)
         return;
     snprintf(slot->failure, sizeof(slot->failure), "%s", message);
@@ -196,7 +196,7 @@ static void finish_check(struct slot *slot, struct load *load)
     }
 
     if (load->status != 0) {
-        report_failure(slot, load->message);
+        report_failure(slot, error_describe(&load->error));
         return;
     }
     slot->failure[0] = '\0';
@@ -334,8 +334,7 @@ static void add_metrics(struct slot *slot, struct metrics *m)
 
 /* ---- open and close ---- */
 
-static int open_slot(struct keyring *k, enum tls_kind kind, struct metrics *metrics, char *message,
-                     size_t message_size)
+static int open_slot(struct keyring *k, enum tls_kind kind, struct metrics *metrics, struct error *error)
 {
     struct slot *slot = &k->slots[kind];
     if (!key_source_init(&slot->source, k->config, kind))
@@ -350,7 +349,7 @@ static int open_slot(struct keyring *k, enum tls_kind kind, struct metrics *metr
         adopt(slot, load);
         add_metrics(slot, metrics);
     } else {
-        snprintf(message, message_size, "%s", load->message);
+        error_copy(error, &load->error);
     }
     load_destroy(load);
     return rv;
@@ -372,15 +371,14 @@ static bool open_outbound_slot(struct keyring *k, unsigned index, struct metrics
 }
 
 int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
-                 const struct node_config *config, struct keyring **keyring, char *message,
-                 size_t message_size)
+                 const struct node_config *config, struct keyring **keyring, struct error *error)
 {
     struct keyring *k = memory_zalloc(sizeof(*k));
     k->env = env;
     k->logger = logger;
     k->config = config;
     for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++) {
-        int rv = open_slot(k, kind, metrics, message, message_size);
+        int rv = open_slot(k, kind, metrics, error);
         if (rv != 0) {
             keyring_close(k);
             return rv;

@@ -12,6 +12,7 @@
 #include "node/config/config.h"
 #include "node/env/tls/tls.h"
 #include "node/security/key_findings.h"
+#include "proto/error.h"
 
 struct keyring;
 
@@ -19,8 +20,7 @@ struct keyring;
  * message with the setting, the file and the reason. Succeeds without any context if TLS is not configured.
  */
 int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
-                 const struct node_config *config, struct keyring **keyring, char *message,
-                 size_t message_size);
+                 const struct node_config *config, struct keyring **keyring, struct error *error);
 /* Frees the keyring. All TLS streams must have closed. Accepts NULL. */
 void keyring_close(struct keyring *k);
 /* Checks the files now, for example after SIGHUP, instead of at the next periodic check. */

@@ -393,35 +393,31 @@ static bool has_certificates(const char *path)
 }
 
 /* Checks everything that does not depend on the network. */
-static int check_key_source(struct oauth *o, char *message, size_t message_size)
+static int check_key_source(struct oauth *o, struct error *error)
 {
     struct download *d = &o->download;
     bool is_file = false;
     const char *problem =
         o->client == NULL || d->url[0] != '\0' ? download_check_url(d->url, &is_file) : NULL;
     if (problem != NULL) {
-        snprintf(message, message_size, "oauth-jwks-url is not valid: %s", problem);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "oauth-jwks-url is not valid: %s", problem);
     }
     if (d->ca_file[0] != '\0' && !has_certificates(d->ca_file)) {
-        snprintf(message, message_size, "oauth-ca-file %s: the file is unreadable or has no PEM certificate",
-                 d->ca_file);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "oauth-ca-file %s: the file is unreadable or has no PEM certificate", d->ca_file);
     }
     if (security_is_world_writable(d->ca_file)) {
-        snprintf(message, message_size, "oauth-ca-file %s: " WORLD_WRITABLE_REASON, d->ca_file);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "oauth-ca-file %s: " WORLD_WRITABLE_REASON, d->ca_file);
     }
     if (!is_file)
         return 0;
     download_run(d);
     if (take_keys(o) && jwk_set_count(o->keys) > 0)
         return 0;
-    snprintf(message, message_size, "oauth-jwks-url %s: %s", d->url,
-             d->error[0] != '\0'
-                 ? d->error
-                 : "the set has no EC signing key and no RSA signing key of 2048 bits or more");
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG, "oauth-jwks-url %s: %s", d->url,
+                     d->error[0] != '\0'
+                         ? d->error
+                         : "the set has no EC signing key and no RSA signing key of 2048 bits or more");
 }
 
 static double read_key_count(void *data)
@@ -431,7 +427,7 @@ static double read_key_count(void *data)
 }
 
 int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
-               const struct node_config *config, struct oauth **oauth, char *message, size_t message_size)
+               const struct node_config *config, struct oauth **oauth, struct error *error)
 {
     const struct security_config *c = &config->security;
     *oauth = NULL;
@@ -460,9 +456,9 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
     download_library_init();
     int rv = 0;
     if (c->oauth_client_id[0] != '\0')
-        rv = oidc_client_init(o->client = memory_alloc(sizeof(*o->client)), c, message, message_size);
+        rv = oidc_client_init(o->client = memory_alloc(sizeof(*o->client)), c, error);
     if (rv == 0)
-        rv = check_key_source(o, message, message_size);
+        rv = check_key_source(o, error);
     if (rv != 0) {
         destroy(o);
         return rv;

@@ -21,7 +21,7 @@ struct oauth;
 /* Sets `*oauth` to NULL if no issuer is configured. `config` must outlive it. Returns 0, or
  * ERR_INVALID_CONFIG and a message. An issuer that is unreachable does not stop the start. */
 int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
-               const struct node_config *config, struct oauth **oauth, char *message, size_t message_size);
+               const struct node_config *config, struct oauth **oauth, struct error *error);
 /* Frees `oauth` and calls `closed`, possibly before it returns. No check may be pending. Accepts NULL. */
 void oauth_close(struct oauth *oauth, void (*closed)(void *data), void *data);
 

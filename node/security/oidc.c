@@ -41,8 +41,7 @@ static const char *read_secret(const char *path, char secret[OIDC_SECRET_SIZE])
                                                         : NULL;
 }
 
-int oidc_client_init(struct oidc_client *c, const struct security_config *config, char *message,
-                     size_t message_size)
+int oidc_client_init(struct oidc_client *c, const struct security_config *config, struct error *error)
 {
     const char *issuer = config->oauth_issuer, *path = config->oauth_client_secret_file;
     int size = (int)strlen(issuer);
@@ -51,9 +50,9 @@ int oidc_client_init(struct oidc_client *c, const struct security_config *config
              size - (issuer[size - 1] == '/'), issuer);
     const char *problem = check_web_url(issuer);
     if (problem != NULL)
-        snprintf(message, message_size, "oauth-issuer is not valid with oauth-client-id: %s", problem);
+        error_set(error, ERR_INVALID_CONFIG, "oauth-issuer is not valid with oauth-client-id: %s", problem);
     else if (path[0] != '\0' && (problem = read_secret(path, c->secret)) != NULL)
-        snprintf(message, message_size, "oauth-client-secret-file %s: %s", path, problem);
+        error_set(error, ERR_INVALID_CONFIG, "oauth-client-secret-file %s: %s", path, problem);
     return problem != NULL ? ERR_INVALID_CONFIG : 0;
 }
 

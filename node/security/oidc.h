@@ -8,6 +8,7 @@
 
 #include "node/config/config.h"
 #include "proto/bytes.h"
+#include "proto/error.h"
 
 enum {
     OIDC_FLOW_SIZE = 32,
@@ -35,8 +36,7 @@ struct oidc_grant {
 };
 
 /* Reads the secret's file, and blocks meanwhile. Returns 0, or ERR_INVALID_CONFIG and a message. */
-int oidc_client_init(struct oidc_client *c, const struct security_config *config, char *message,
-                     size_t message_size);
+int oidc_client_init(struct oidc_client *c, const struct security_config *config, struct error *error);
 /* Takes the provider's configuration from the document at `discovery_url`. Returns NULL, or a static reason
  * and keeps the previous configuration. */
 const char *oidc_discover(struct oidc_client *c, const struct bytes *document);

@@ -19,15 +19,14 @@ struct compiler {
     enum filter_scope scope;
     size_t rule_count;
     char path[PATH_MAX_BYTES + 1];
-    char *reason;
-    size_t reason_size;
+    struct error *error;
 };
 
 __attribute__((format(printf, 2, 3))) static bool reject(struct compiler *c, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(c->reason, c->reason_size, format, arguments);
+    error_vset(c->error, ERR_INVALID_SELECTOR, format, arguments);
     va_end(arguments);
     return false;
 }
@@ -290,9 +289,9 @@ static bool add_keys(struct compiler *c, json_t *object, struct level level)
 }
 
 struct filter_policy *filter_policy_compile(const char *text, size_t size, enum filter_scope scope,
-                                            char *reason, size_t reason_size)
+                                            struct error *error)
 {
-    struct compiler c = {.scope = scope, .reason = reason, .reason_size = reason_size};
+    struct compiler c = {.scope = scope, .error = error};
     if (size > FILTER_POLICY_BYTES_MAX) {
         reject(&c, "Filter policy has more than %d bytes", FILTER_POLICY_BYTES_MAX);
         return NULL;

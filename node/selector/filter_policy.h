@@ -9,6 +9,7 @@
 #define SELECTOR_FILTER_POLICY_H
 
 #include "proto/batch.h"
+#include "proto/error.h"
 
 enum { FILTER_POLICY_BYTES_MAX = 16 * 1024 };
 
@@ -18,7 +19,7 @@ struct filter_policy;
 
 /* Returns NULL, with the reason, if the text is not a valid policy. `reason` may be NULL if its size is 0. */
 struct filter_policy *filter_policy_compile(const char *text, size_t size, enum filter_scope scope,
-                                            char *reason, size_t reason_size);
+                                            struct error *error);
 void filter_policy_destroy(struct filter_policy *policy); /* Accepts NULL. */
 
 /* A record for any number of policies, which parse it only once. The private fields start out zeroed. */

@@ -8,6 +8,7 @@
 #define SELECTOR_SELECTOR_H
 
 #include "proto/batch.h"
+#include "proto/error.h"
 
 enum {
     SELECTOR_TEXT_MAX = 1024,
@@ -28,19 +29,18 @@ enum selector_syntax {
 
 /* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. An
  * empty text matches every record. */
-int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
+int selector_compile(const char *text, struct selector **selector, struct error *error);
 /* Checks a filter that a user has entered, with the results of selector_compile. It also rejects one without
  * any comparison, such as `lamp`, and one such as `order = A17`. Both are valid in JMS, but the words are
  * nearly always meant as text. `advice` follows the message. */
-int selector_check(const char *text, const char *advice, char *message, size_t message_size);
+int selector_check(const char *text, const char *advice, struct error *error);
 /* Works like selector_compile, for the Erlang term that RabbitMQ's JMS client sends, such as
  * {'>',{'ident',<<"price">>},10}. Every identifier is an application header with its AMQP type. The metadata
  * log depends on which terms are valid, so that is part of the format. */
-int selector_compile_term(const char *text, size_t size, struct selector **selector, char *message,
-                          size_t message_size);
+int selector_compile_term(const char *text, size_t size, struct selector **selector, struct error *error);
 /* Works like selector_compile for either syntax. */
 int selector_compile_as(enum selector_syntax syntax, const char *text, struct selector **selector,
-                        char *message, size_t message_size);
+                        struct error *error);
 /* Returns an upper estimate of its memory, or 0 for NULL. */
 size_t selector_memory_bytes(const struct selector *selector);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */

@@ -35,8 +35,7 @@ struct parser {
     unsigned depth;
     enum dialect dialect;
     bool failed;
-    char *message;
-    size_t message_size;
+    struct error *error;
 };
 
 typedef struct expression *parse_function(struct parser *p);
@@ -50,12 +49,12 @@ static void fail_at(struct parser *p, struct token found, const char *expected)
         return;
     int position = (int)(found.text - p->text) + 1;
     if (found.kind == TOKEN_END)
-        snprintf(p->message, p->message_size, "at position %d: expected %s, but the filter ends", position,
-                 expected);
+        error_set(p->error, ERR_INVALID_SELECTOR, "at position %d: expected %s, but the filter ends",
+                  position, expected);
     else
-        snprintf(p->message, p->message_size, "at position %d: expected %s, but found %.*s", position,
-                 found.kind == TOKEN_UNCLOSED ? "a closing quote" : expected,
-                 found.size < QUOTED_TOKEN_MAX ? (int)found.size : QUOTED_TOKEN_MAX, found.text);
+        error_set(p->error, ERR_INVALID_SELECTOR, "at position %d: expected %s, but found %.*s", position,
+                  found.kind == TOKEN_UNCLOSED ? "a closing quote" : expected,
+                  found.size < QUOTED_TOKEN_MAX ? (int)found.size : QUOTED_TOKEN_MAX, found.text);
     p->failed = true;
     p->token = (struct token){TOKEN_END, p->text + strlen(p->text), 0};
 }
@@ -354,10 +353,10 @@ static void reject_bare_word(struct parser *p, struct token first, const struct 
         (right->kind != EXPRESSION_HEADER && !has_hyphen))
         return;
     fail_at(p, first, "text in single quotes");
-    size_t size = strlen(p->message);
-    snprintf(p->message + size, p->message_size - size,
-             "; write name = 'text' for a header, body.name = 'text' for a JSON field, or a = (b) for two "
-             "headers");
+    error_append(
+        p->error,
+        "; write name = 'text' for a header, body.name = 'text' for a JSON field, or a = (b) for two "
+        "headers");
 }
 
 /* Parses a value that `left` is tested to be equal to, or not. */
@@ -497,21 +496,16 @@ static struct expression *parse_selector(struct parser *p)
     return root;
 }
 
-static int compile(const char *text, enum dialect dialect, struct selector **selector, char *message,
-                   size_t message_size)
+static int compile(const char *text, enum dialect dialect, struct selector **selector, struct error *error)
 {
     *selector = NULL;
     if (strnlen(text, SELECTOR_TEXT_MAX + 1) > SELECTOR_TEXT_MAX) {
-        snprintf(message, message_size, "the filter is longer than the limit of %d bytes", SELECTOR_TEXT_MAX);
-        return ERR_INVALID_SELECTOR;
+        return error_set(error, ERR_INVALID_SELECTOR, "the filter is longer than the limit of %d bytes",
+                         SELECTOR_TEXT_MAX);
     }
     struct selector *s = selector_create();
-    struct parser p = {.text = text,
-                       .token = token_at(text),
-                       .arena = &s->arena,
-                       .dialect = dialect,
-                       .message = message,
-                       .message_size = message_size};
+    struct parser p = {
+        .text = text, .token = token_at(text), .arena = &s->arena, .dialect = dialect, .error = error};
     s->root = parse_selector(&p);
     if (p.failed) {
         selector_destroy(s);
@@ -522,9 +516,9 @@ static int compile(const char *text, enum dialect dialect, struct selector **sel
     return 0;
 }
 
-int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size)
+int selector_compile(const char *text, struct selector **selector, struct error *error)
 {
-    return compile(text, DIALECT_FILTER, selector, message, message_size);
+    return compile(text, DIALECT_FILTER, selector, error);
 }
 
 static size_t prefix_size(const char *text, const char *prefix)
@@ -533,15 +527,15 @@ static size_t prefix_size(const char *text, const char *prefix)
 }
 
 int selector_compile_as(enum selector_syntax syntax, const char *text, struct selector **selector,
-                        char *message, size_t message_size)
+                        struct error *error)
 {
     if (syntax != SELECTOR_JMS)
-        return selector_compile(text, selector, message, message_size);
+        return selector_compile(text, selector, error);
     const size_t plain = prefix_size(text, SELECTOR_PLAIN_PREFIX),
                  skipped = plain + prefix_size(text + plain, CONVERTING_PREFIX);
     /* The limit on the length includes the prefixes. */
     const bool fits = strnlen(text, SELECTOR_TEXT_MAX + 1) <= SELECTOR_TEXT_MAX;
-    int status = compile(fits ? text + skipped : text, DIALECT_JMS, selector, message, message_size);
+    int status = compile(fits ? text + skipped : text, DIALECT_JMS, selector, error);
     if (status == 0) {
         (*selector)->converts_strings = skipped > 0;
         (*selector)->view = plain > 0 ? JMS_VIEW_PLAIN : JMS_VIEW_QPID;
@@ -560,16 +554,14 @@ static bool has_only_words(const struct expression *e)
     return e->kind == EXPRESSION_HEADER || e->kind == EXPRESSION_KEY || e->kind == EXPRESSION_BODY;
 }
 
-int selector_check(const char *text, const char *advice, char *message, size_t message_size)
+int selector_check(const char *text, const char *advice, struct error *error)
 {
     struct selector *s;
-    int status = compile(text, DIALECT_CHECKED_FILTER, &s, message, message_size);
-    if (status == 0 && has_only_words(s->root)) {
-        snprintf(message, message_size, "a filter needs a comparison, such as urgent = TRUE");
-        status = ERR_INVALID_SELECTOR;
-    }
+    int status = compile(text, DIALECT_CHECKED_FILTER, &s, error);
+    if (status == 0 && has_only_words(s->root))
+        status = error_set(error, ERR_INVALID_SELECTOR, "a filter needs a comparison, such as urgent = TRUE");
     selector_destroy(s);
     if (status != 0)
-        snprintf(message + strlen(message), message_size - strlen(message), "%s", advice);
+        error_append(error, "%s", advice);
     return status;
 }

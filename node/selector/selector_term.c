@@ -248,13 +248,12 @@ static struct expression *parse_term(struct parser *p, unsigned types)
                                         : "a string");
 }
 
-int selector_compile_term(const char *text, size_t size, struct selector **selector, char *message,
-                          size_t message_size)
+int selector_compile_term(const char *text, size_t size, struct selector **selector, struct error *error)
 {
     *selector = NULL;
     if (size > SELECTOR_TERM_MAX) {
-        snprintf(message, message_size, "the term is longer than the limit of %d bytes", SELECTOR_TERM_MAX);
-        return ERR_INVALID_SELECTOR;
+        return error_set(error, ERR_INVALID_SELECTOR, "the term is longer than the limit of %d bytes",
+                         SELECTOR_TERM_MAX);
     }
     struct selector *s = selector_create();
     struct parser p = {.at = text, .end = text + size, .arena = &s->arena};
@@ -262,7 +261,8 @@ int selector_compile_term(const char *text, size_t size, struct selector **selec
     if (!accept(&p, ".") || next_token(&p) != p.end)
         fail(&p, p.at, "a period and the end of the term");
     if (p.expected != NULL) {
-        snprintf(message, message_size, "at position %td: expected %s", p.failed_at - text + 1, p.expected);
+        error_set(error, ERR_INVALID_SELECTOR, "at position %td: expected %s", p.failed_at - text + 1,
+                  p.expected);
         selector_destroy(s);
         return ERR_INVALID_SELECTOR;
     }

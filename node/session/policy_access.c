@@ -108,15 +108,15 @@ bool policy_admits_receiver(const struct sessions *s, const struct access_policy
     return policy->text == NULL || (denied_rights(s, policy, caller) & right) == 0;
 }
 
-bool policy_check_change(const struct session *session, const struct access_policy *policy, char *reason,
-                         size_t reason_size)
+bool policy_check_change(const struct session *session, const struct access_policy *policy,
+                         struct error *error)
 {
     const struct access_policy_caller caller = {.is_encrypted = !session->is_plaintext};
-    if (!access_policy_check(policy, reason, reason_size))
+    if (!access_policy_check(policy, error))
         return false;
     if ((access_policy_denied(policy, &caller) & 1u << ACL_ALTER) == 0 || is_exempt(session, ACL_ALTER))
         return true;
-    snprintf(reason, reason_size, "it would keep this client from changing it again%s",
-             session->is_plaintext ? "; if it demands TLS, set it through a listener with TLS" : "");
+    error_set(error, ERR_INVALID_CONFIG, "it would keep this client from changing it again%s",
+              session->is_plaintext ? "; if it demands TLS, set it through a listener with TLS" : "");
     return false;
 }

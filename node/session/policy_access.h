@@ -19,7 +19,7 @@ bool policy_admits_topic(const struct sessions *s, const struct access_policy *p
 bool policy_admits_receiver(const struct sessions *s, const struct access_policy *policy, bool is_encrypted);
 
 /* Works like access_policy_check, and also rejects a policy that would keep the session from changing it. */
-bool policy_check_change(const struct session *session, const struct access_policy *policy, char *reason,
-                         size_t reason_size);
+bool policy_check_change(const struct session *session, const struct access_policy *policy,
+                         struct error *error);
 
 #endif

@@ -287,9 +287,7 @@ size_t queue_settings_bytes(const struct queue_setting *set, size_t count)
 
 static int add_label(struct label_usage *usage, const char *name, const char *value, struct error *error)
 {
-    char reason[200];
-    int status = label_usage_add(usage, name, value, reason, sizeof reason);
-    return status != 0 ? error_set(error, status, "%s", reason) : 0;
+    return label_usage_add(usage, name, value, error);
 }
 
 int exchange_setting_check(struct label_usage *usage, const char *name, const char *value,

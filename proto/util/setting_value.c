@@ -13,7 +13,7 @@ static bool has_suffix(const char *name, const char *suffix)
 }
 
 const char *setting_convert(const char *name, const char *value, char number[SETTING_NUMBER_SIZE],
-                            char *reason, size_t reason_size)
+                            struct error *error)
 {
     bool is_duration = has_suffix(name, ".ms");
     size_t size = strlen(value);
@@ -23,10 +23,10 @@ const char *setting_convert(const char *name, const char *value, char number[SET
         return value;
     }
     if (!(is_duration ? units_parse_duration : units_parse_size)(value, &plain)) {
-        snprintf(reason, reason_size, "%s takes %s, not \"%s\"", name,
-                 is_duration ? "milliseconds or a duration such as 30s, 5min, 1h or 7d"
-                             : "bytes or a size such as 64KiB, 500MB or 10GiB",
-                 value);
+        error_set(error, ERR_INVALID_CONFIG, "%s takes %s, not \"%s\"", name,
+                  is_duration ? "milliseconds or a duration such as 30s, 5min, 1h or 7d"
+                              : "bytes or a size such as 64KiB, 500MB or 10GiB",
+                  value);
         return NULL;
     }
     snprintf(number, SETTING_NUMBER_SIZE, "%" PRId64, plain);

@@ -145,8 +145,8 @@ static void on_fatal(void *data, int status, const char *message)
 static void join(struct large_cluster *c, struct env *env, const struct node_config *config)
 {
     struct node_join *j;
-    char message[512];
-    expect(node_join_start(env, config, &j, on_joined, c, message, sizeof message) == 0, "join", message);
+    struct error error;
+    expect(node_join_start(env, config, &j, on_joined, c, &error) == 0, "join", error.message);
     await(c, is_op_done, "a join has completed");
     c->is_op_done = false;
 }
@@ -158,14 +158,14 @@ static void start_host(struct large_cluster *c, uint32_t id)
     static struct node_config config;
     struct machine *m = &c->machines[id - 1];
     struct host *host;
-    char message[512];
+    struct error error;
     configure(&config, id, c->cores);
     m->host = sim_host_create(c->sim, config.advertise_host);
     struct env *env = sim_host_env(m->host);
     if (id > FOUNDERS)
         join(c, env, &config);
     expect(c->op.status == 0, "join", c->op.text);
-    expect(host_start(env, &config, &callbacks, m, &host, message, sizeof message) == 0, "start", message);
+    expect(host_start(env, &config, &callbacks, m, &host, &error) == 0, "start", error.message);
 }
 
 static bool are_all_active(struct large_cluster *c)

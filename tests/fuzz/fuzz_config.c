@@ -24,13 +24,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct scratch *s = scratch_get();
     struct node_config config;
-    char path[128], message[512] = "", program[] = "flotillad", flag[] = "--config";
+    struct error error = {0};
+    char path[128], program[] = "flotillad", flag[] = "--config";
     char *arguments[] = {program, flag, path, NULL}, *environment[] = {NULL};
     scratch_write(s, "config.yaml", data, size);
     scratch_path(s, "config.yaml", path, sizeof(path));
-    int rc = config_load(&config, &built_protocols, 3, arguments, environment, message, sizeof(message));
+    int rc = config_load(&config, &built_protocols, 3, arguments, environment, &error);
     if (rc != 0) {
-        ASSERT(message[0] != '\0');
+        ASSERT(error.message[0] != '\0');
         return 0;
     }
     ASSERT(config.node_id >= 1 && config.node_id <= 65535 && config.heartbeat_ms >= 5 &&

@@ -57,14 +57,14 @@ static void on_frame(void *data, uint32_t from, const struct frame *frame)
 
 static void start_node(struct target *t, struct env *env, struct logger *logger, uint8_t selector)
 {
-    char message[2048];
+    struct error error;
     t->config =
         (struct node_config){.node_id = 1, .cluster_id = "test", .security.peer_security = selector & 3};
     enum peer_security mode = t->config.security.peer_security;
     if (mode != PEER_SECURITY_OFF)
         write_credentials(env, &t->config.security, selector & 4);
     metrics_init(&t->metrics);
-    int rv = keyring_open(env, logger, &t->metrics, &t->config, &t->keyring, message, sizeof(message));
+    int rv = keyring_open(env, logger, &t->metrics, &t->config, &t->keyring, &error);
     ASSERT(rv == 0);
     t->rpc = rpc_create(&(struct rpc_options){.env = env,
                                               .logger = logger,

@@ -32,9 +32,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static bool matches(const char *text, const struct record *record)
 {
     struct selector *selector;
-    char message[200] = "";
-    int status = selector_compile(text, &selector, message, sizeof message);
-    ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && message[0] != '\0'));
+    struct error error = {0};
+    int status = selector_compile(text, &selector, &error);
+    ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && error.message[0] != '\0'));
     bool result = status == 0 && selector_matches(selector, record);
     selector_destroy(selector);
     return result;
@@ -48,10 +48,11 @@ static void evaluate_term(const uint8_t *term, size_t size, const uint8_t *value
                                             {"n", 1, (const uint8_t *)"10", 2},
                                             {HEADER_TYPES, strlen(HEADER_TYPES), types, sizeof types}};
     struct selector *selector;
-    char message[200] = "", *text = memory_dup(term, size); /* The copy exposes a read beyond the end. */
-    int status = selector_compile_term(text, size, &selector, message, sizeof message);
+    struct error error = {0};
+    char *text = memory_dup(term, size); /* The copy exposes a read beyond the end. */
+    int status = selector_compile_term(text, size, &selector, &error);
     free(text);
-    ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && message[0] != '\0'));
+    ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && error.message[0] != '\0'));
     if (status == 0)
         (void)selector_matches(selector, &(struct record){.headers = headers, .header_count = 3});
     selector_destroy(selector);
@@ -87,10 +88,9 @@ static void compile_policy(const uint8_t *text, size_t size, const uint8_t *valu
     const struct record record = {
         .value = value, .value_size = value_size, .headers = headers, .header_count = 5};
     for (enum filter_scope scope = FILTER_ATTRIBUTES; scope <= FILTER_BODY; scope++) {
-        char reason[160] = "";
-        struct filter_policy *policy =
-            filter_policy_compile((const char *)text, size, scope, reason, sizeof reason);
-        ASSERT((policy == NULL) == (reason[0] != '\0'));
+        struct error error = {0};
+        struct filter_policy *policy = filter_policy_compile((const char *)text, size, scope, &error);
+        ASSERT((policy == NULL) == (error.message[0] != '\0'));
         if (policy != NULL)
             evaluate_policy(policy, &record);
         filter_policy_destroy(policy);

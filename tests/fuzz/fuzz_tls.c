@@ -160,7 +160,7 @@ static void side_close(struct side *s)
 static void create_contexts(void)
 {
     struct certificate ca, own;
-    char reason[256];
+    struct error error;
     env = env_uv_create(1);
     struct tls *tls = tls_create(env);
     certificate_create_authority(&ca, "ca");
@@ -168,7 +168,7 @@ static void create_contexts(void)
     const struct tls_options options[] = {certificate_tls_options(&own, &ca),
                                           {.psks = {{1}}, .psk_count = 1}};
     for (unsigned i = 0; i < 2; i++) {
-        int rv = tls_context_create(tls, &options[i], &contexts[i], reason, sizeof(reason));
+        int rv = tls_context_create(tls, &options[i], &contexts[i], &error);
         ASSERT(rv == 0);
     }
 }

@@ -27,10 +27,9 @@ __attribute__((constructor)) static void read_environment(void)
 
 /* Every object gets its rules here. */
 int __wrap_management_merge(struct merged_management *result, const struct management *stored,
-                            const struct management *change, uint32_t allowed, char *reason,
-                            size_t reason_size)
+                            const struct management *change, uint32_t allowed, struct error *error)
 {
-    int rc = __real_management_merge(result, stored, change, allowed, reason, reason_size);
+    int rc = __real_management_merge(result, stored, change, allowed, error);
     if (rc == 0)
         result->value.rules &= ~ignored_rules;
     return rc;

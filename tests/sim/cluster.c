@@ -30,7 +30,7 @@ static void count(struct sim_node *n);
 
 static void configure_listeners(struct node_config *c, bool has_protocols)
 {
-    char text[256], message[320];
+    char text[256];
     int size = snprintf(text, sizeof(text),
                         "native://:%d kafka://:%d outside=native://:19192?advertise=gateway:%u "
                         "outside=kafka://:19092?advertise=gateway:%u",
@@ -40,7 +40,7 @@ static void configure_listeners(struct node_config *c, bool has_protocols)
     if (has_protocols)
         snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d stomp://:%d pulsar://:%d",
                  CLUSTER_AMQP_PORT, CLUSTER_NATS_PORT, CLUSTER_STOMP_PORT, CLUSTER_PULSAR_PORT);
-    ASSERT(listener_list_parse(&c->listeners, c->protocols, text, message, sizeof(message)) == 0);
+    ASSERT(listener_list_parse(&c->listeners, c->protocols, text, NULL) == 0);
 }
 
 static void configure_security(struct security_config *c, const struct sim_cluster_options *options)
@@ -188,9 +188,8 @@ static void start_in_vain(void *data)
 {
     static const struct host_callbacks callbacks = {.open_loop = open_loop};
     struct sim_node *n = data;
-    char message[1024];
-    if (host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, message, sizeof(message)) ==
-        0)
+    struct error error;
+    if (host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, &error) == 0)
         n->logger = node_logger(host_first_node(n->process));
 }
 
@@ -241,13 +240,13 @@ static void list_contacts(struct sim_node *n)
 
 static void join(struct sim_node *n)
 {
-    char message[1024] = "";
+    struct error error = {0};
     struct node_join *j;
     if (n->config.node_id_is_set && n->config.peer_port != CLUSTER_PEER_PORT)
         n->config.replaces = n->id; /* The cluster may not know the new address yet. */
-    int rv = node_join_start(sim_host_env(n->host), &n->config, &j, on_joined, n, message, sizeof(message));
+    int rv = node_join_start(sim_host_env(n->host), &n->config, &j, on_joined, n, &error);
     if (rv != 0) {
-        fail_start(n, rv, message);
+        fail_start(n, rv, error.message);
         end_process(n, 200 * MS);
         return;
     }
@@ -330,7 +329,7 @@ static bool start(struct sim_node *n)
                                                     .node_stopped = on_core_stopped,
                                                     .node_restarts = on_core_restarts,
                                                     .fatal = on_fatal};
-    char message[1024] = "";
+    struct error error = {0};
     prepare_process(n);
     if (n->id > n->cluster->founders)
         list_contacts(n);
@@ -338,10 +337,9 @@ static bool start(struct sim_node *n)
         join(n);
         return false;
     }
-    int rv =
-        host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, message, sizeof(message));
+    int rv = host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, &error);
     if (rv != 0) {
-        fail_start(n, rv, message);
+        fail_start(n, rv, error.message);
         end_process(n, 200 * MS);
         return false;
     }

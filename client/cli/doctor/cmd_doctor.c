@@ -14,7 +14,8 @@ extern char **environ;
 static bool load(const struct cli_command *self, struct node_config *config, const char *file, int count,
                  char **rest)
 {
-    char message[1024], program[] = "flotillad", flag[] = "--config", *arguments[ARGUMENTS_MAX];
+    struct error error;
+    char program[] = "flotillad", flag[] = "--config", *arguments[ARGUMENTS_MAX];
     int n = 0;
     arguments[n++] = program;
     if (file != NULL) {
@@ -25,8 +26,8 @@ static bool load(const struct cli_command *self, struct node_config *config, con
         arguments[n++] = rest[i];
     }
     arguments[n] = NULL;
-    if (config_load(config, &built_protocols, n, arguments, environ, message, sizeof(message)) != 0) {
-        cli_error(self, "the node would not start: %s", message);
+    if (config_load(config, &built_protocols, n, arguments, environ, &error) != 0) {
+        cli_error(self, "the node would not start: %s", error_describe(&error));
         return false;
     }
     return true;

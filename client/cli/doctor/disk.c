@@ -108,25 +108,26 @@ static void check_sync(struct doctor_report *r, const char *directory)
  * is split into a finding and its advice. Returns true if the check passes. */
 static bool check_owner(struct doctor_report *r, const struct node_config *config)
 {
-    char message[1400];
+    struct error error;
     struct env *env = env_uv_create(0);
     struct node_config node = *config;
-    int status = config_identify(env, &node, message, sizeof(message));
+    int status = config_identify(env, &node, &error);
     if (status == 0) {
         /* A node that must still join has no cluster id, and any id fits its empty directory. */
         const char *cluster_id = node.cluster_id[0] != 0 ? node.cluster_id : "unknown";
-        status = data_dir_check(env, node.data_dir, node.node_id, cluster_id, message, sizeof(message));
+        status =
+            data_dir_check(env, node.data_dir, node.node_id, cluster_id, error.message, sizeof error.message);
     }
     env_destroy(env);
     if (status == 0) {
         return true;
     }
-    char *text = strstr(message, error_text(status));
-    char *colon = strstr(text != NULL ? text : message, ": ");
+    char *text = strstr(error_describe(&error), error_text(status));
+    char *colon = strstr(text != NULL ? text : error_describe(&error), ": ");
     if (colon != NULL) {
         *colon = 0;
     }
-    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "disk", "%s", message), "%s",
+    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "disk", "%s", error_describe(&error)), "%s",
                   colon != NULL ? colon + 2 : "the node would not start");
     return false;
 }

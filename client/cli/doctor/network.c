@@ -129,10 +129,10 @@ static void check_ports_of_core(struct doctor_report *r, const struct node_confi
 void doctor_ports(struct doctor_report *r, const struct node_config *config)
 {
     struct node_config host = *config, of_core;
-    char message[512];
+    struct error error;
     struct env *env = env_uv_create(0);
-    if (config_choose_cores(env, &host, posix_usable_cpus(), message, sizeof(message)) != 0) {
-        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "ports", "%s", message),
+    if (config_choose_cores(env, &host, posix_usable_cpus(), &error) != 0) {
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "ports", "%s", error_describe(&error)),
                       "change the ports, or lower cores");
         host.core_count = 1;
     }
@@ -299,8 +299,8 @@ static void check_other_peers(struct doctor_report *r, const struct node_config 
     struct env *env = env_uv_create(0);
     struct address_book book;
     struct node_config self = *config;
-    char message[1024];
-    (void)config_identify(env, &self, message, sizeof(message)); /* doctor_disk reports its error. */
+    struct error error;
+    (void)config_identify(env, &self, &error); /* doctor_disk reports its error. */
     if (address_book_read(env, config->data_dir, &book) != 0) {
         for (unsigned i = 0; i < config->peer_count; i++) {
             address_book_add(&book, config->peers[i].id, config->peers[i].host, config->peers[i].port, 0);

@@ -20,15 +20,15 @@ static void add_finding(void *report, enum key_finding finding, const char *mess
 
 static void check_credentials(struct doctor_report *r, const struct node_config *config)
 {
-    char message[1400];
+    struct error error;
     struct metrics metrics;
     struct keyring *keyring;
     struct env *env = env_uv_create(0);
     struct logger *logger = logger_create(STDERR_FILENO, config->node_id, LOG_WARN, wall_ms, env);
     struct node_config node = *config;
     metrics_init(&metrics);
-    (void)config_identify(env, &node, message, sizeof(message)); /* doctor_disk reports its error. */
-    if (keyring_open(env, logger, &metrics, &node, &keyring, message, sizeof(message)) == 0) {
+    (void)config_identify(env, &node, &error); /* doctor_disk reports its error. */
+    if (keyring_open(env, logger, &metrics, &node, &keyring, &error) == 0) {
         size_t count = r->count;
         keyring_each_finding(keyring, add_finding, r);
         bool has_credentials =
@@ -40,7 +40,7 @@ static void check_credentials(struct doctor_report *r, const struct node_config 
         keyring_close(keyring);
     } else {
         doctor_advise(
-            doctor_add(r, DOCTOR_CHANGE, "security", "%s", message),
+            doctor_add(r, DOCTOR_CHANGE, "security", "%s", error_describe(&error)),
             "correct the file, or run doctor as the node's user if it is unreadable: the node would "
             "not start. `flotilla cert renew flotilla-cluster` renews the files of flotilla init");
     }

@@ -44,9 +44,9 @@ static bool add_name(GENERAL_NAMES **names, int type, const char *text, struct i
 
 bool names_add_host(GENERAL_NAMES **names, const char *text, struct init_error *error)
 {
-    char host[ADDRESS_HOST_SIZE], reason[200];
+    char host[ADDRESS_HOST_SIZE];
     bool is_wildcard = strncmp(text, "*.", 2) == 0;
-    if (host_parse(is_wildcard ? text + 2 : text, host, reason, sizeof(reason)) != 0 || host[0] == 0) {
+    if (host_parse(is_wildcard ? text + 2 : text, host, NULL) != 0 || host[0] == 0) {
         return init_fail(error, "\"%.80s\" is not a host name or an IP address", text);
     }
     host[strcspn(host, "%")] = 0; /* A certificate cannot hold the zone of an IPv6 address. */

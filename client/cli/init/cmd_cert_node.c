@@ -20,9 +20,11 @@ static bool load_existing(struct new_node *n)
 {
     char pattern[INIT_PATH_SIZE];
     struct settings_state state = {.config = &n->existing};
+    struct error error;
     glob_t found;
     bool ok = glob(init_path(pattern, n->plan.directory, "node*/flotilla.yaml"), 0, NULL, &found) == 0
-                  ? config_file_load(&state, found.gl_pathv[0], n->error.text, sizeof(n->error.text)) == 0
+                  ? config_file_load(&state, found.gl_pathv[0], &error) == 0 ||
+                        init_fail(&n->error, "%s", error_describe(&error))
                   : init_fail(&n->error,
                               "%.200s has no node's configuration; pass the directory that `flotilla init` "
                               "created with --dir",
@@ -40,7 +42,9 @@ static void add_contact(struct new_node *n, const char *host, uint16_t port)
 
 static bool parse(struct new_node *n, const char *setting, const char *text)
 {
-    return setting_set(settings_find(setting), &n->parsed, text, n->error.text, sizeof(n->error.text)) == 0;
+    struct error error;
+    return setting_set(settings_find(setting), &n->parsed, text, &error) == 0 ||
+           init_fail(&n->error, "%s", error_describe(&error));
 }
 
 static bool choose_contacts(struct new_node *n)

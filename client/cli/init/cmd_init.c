@@ -22,10 +22,9 @@ struct init {
 
 static bool parse_setting(struct init *init, const char *name, const char *text)
 {
-    char reason[320];
-    return text == NULL ||
-           setting_set(settings_find(name), &init->config, text, reason, sizeof(reason)) == 0 ||
-           init_fail(&init->error, "--%s: %s", name, reason);
+    struct error error;
+    return text == NULL || setting_set(settings_find(name), &init->config, text, &error) == 0 ||
+           init_fail(&init->error, "--%s: %s", name, error_describe(&error));
 }
 
 /* In a list without ids, the hosts are numbered from 1, and the port is optional. A node does not accept that

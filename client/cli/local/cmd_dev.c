@@ -314,9 +314,9 @@ static int finish(struct dev *d)
 
 static bool check_options(struct dev *d)
 {
-    char message[512];
-    if (host_parse(d->listen, d->ports.listen_host, message, sizeof(message)) != 0) {
-        cli_error(d->command, "--listen-host: %s", message);
+    struct error error;
+    if (host_parse(d->listen, d->ports.listen_host, &error) != 0) {
+        cli_error(d->command, "--listen-host: %s", error_describe(&error));
         return false;
     }
     if (d->node_options.count > NODE_OPTIONS_MAX) {

@@ -22,19 +22,20 @@ void dev_ports_init(struct dev_ports *p, const struct cli_command *command)
 
 static bool advertise_one(struct dev_ports *p, char *item)
 {
-    char message[512], names[PROTOCOL_NAMES_SIZE];
-    snprintf(message, sizeof(message), "use HOST, or PROTOCOL=HOST:PORT with one of %s",
-             protocol_names(&built_protocols, names));
+    struct error error;
+    char names[PROTOCOL_NAMES_SIZE];
+    error_set(&error, ERR_INVALID_CONFIG, "use HOST, or PROTOCOL=HOST:PORT with one of %s",
+              protocol_names(&built_protocols, names));
     char *address = strchr(item, '=');
-    if (address == NULL && host_parse(item, p->advertised_host, message, sizeof(message)) == 0)
+    if (address == NULL && host_parse(item, p->advertised_host, &error) == 0)
         return true;
     for (unsigned i = 0; address != NULL && i < built_protocols.count; i++) {
         const char *name = built_protocols.items[i]->name;
         if (strlen(name) == (size_t)(address - item) && strncmp(item, name, strlen(name)) == 0 &&
-            address_parse(address + 1, &p->of[i].advertised, message, sizeof(message)) == 0)
+            address_parse(address + 1, &p->of[i].advertised, &error) == 0)
             return true;
     }
-    cli_error(p->command, "cannot advertise \"%s\": %s", item, message);
+    cli_error(p->command, "cannot advertise \"%s\": %s", item, error_describe(&error));
     return false;
 }
 

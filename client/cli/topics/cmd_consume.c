@@ -721,10 +721,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
         cli_list_free(&settings);
         return CLI_USAGE;
     }
-    if (filter != NULL &&
-        (selector_check(filter, "; to find plain text, use --search", reason, sizeof(reason)) != 0 ||
-         selector_compile(filter, &c.selector, reason, sizeof(reason)) != 0)) {
-        cli_error(self, "--filter: %s", reason);
+    struct error error;
+    if (filter != NULL && (selector_check(filter, "; to find plain text, use --search", &error) != 0 ||
+                           selector_compile(filter, &c.selector, &error) != 0)) {
+        cli_error(self, "--filter: %s", error_describe(&error));
         cli_list_free(&settings);
         return CLI_USAGE;
     }

@@ -9,10 +9,10 @@
 const char *setting_plain_value(const struct cli_command *command, const char *name, const char *value,
                                 char number[SETTING_NUMBER_SIZE])
 {
-    char reason[512];
-    const char *plain = setting_convert(name, value, number, reason, sizeof(reason));
+    struct error error;
+    const char *plain = setting_convert(name, value, number, &error);
     if (plain == NULL) {
-        cli_error(command, "%s", reason);
+        cli_error(command, "%s", error_describe(&error));
     }
     return plain;
 }

@@ -48,8 +48,11 @@ static void check_topic_setting(struct mistakes *m, struct definitions *set, str
                                 struct topic_config *config)
 {
     char number[SETTING_NUMBER_SIZE], reason[REASON_SIZE];
-    const char *value = setting_convert(p->name, p->value, number, reason, sizeof(reason));
-    if (value == NULL || topic_config_set(config, p->name, value, reason, sizeof(reason)) != 0)
+    struct error error;
+    const char *value = setting_convert(p->name, p->value, number, &error);
+    if (value == NULL)
+        mistake(m, p->line, "%s", error_describe(&error));
+    else if (topic_config_set(config, p->name, value, reason, sizeof(reason)) != 0)
         mistake(m, p->line, "%s", reason);
     else
         p->value = definitions_copy(set, value, strlen(value));
@@ -145,7 +148,7 @@ static void check_queue(struct mistakes *m, struct definitions *set, struct defi
 {
     struct queue_settings settings;
     struct selector *selector = NULL;
-    char reason[REASON_SIZE];
+    struct error cause;
     const char *setting;
     struct error error;
     check_name(m, d);
@@ -155,9 +158,9 @@ static void check_queue(struct mistakes *m, struct definitions *set, struct defi
                 "paused is a state and not part of the file; remove it, and use `flotilla queue pause`");
     else if (!parse_queue(d, NULL, &settings, &setting, &error) && !is_valid_if_attached(d, &settings))
         mistake(m, definition_line(d, setting), "%s", error_describe(&error));
-    else if (settings.filter != NULL &&
-             selector_compile(settings.filter, &selector, reason, sizeof(reason)) != 0)
-        mistake(m, definition_line(d, "filter"), "invalid filter: %s; see docs/reference/filters.md", reason);
+    else if (settings.filter != NULL && selector_compile(settings.filter, &selector, &cause) != 0)
+        mistake(m, definition_line(d, "filter"), "invalid filter: %s; see docs/reference/filters.md",
+                error_describe(&cause));
     else if (settings.dead_letter_queue != NULL && strcmp(settings.dead_letter_queue, d->name) == 0)
         mistake(m, definition_line(d, "dead-letter-queue"), "dead-letter-queue must be another queue");
     selector_destroy(selector);
@@ -222,14 +225,15 @@ static bool is_headers_exchange(const struct definition *d)
 
 static void check_selector(struct mistakes *m, const struct definition *binding)
 {
-    char reason[128];
+    struct error error;
     struct selector *selector = NULL;
     const char *term = definition_get(binding, BINDING_SELECTOR);
     if (term == NULL)
         mistake(m, binding->line,
                 "a binding of an " EXCHANGE_SELECTOR_NAME " exchange needs " BINDING_SELECTOR);
-    else if (selector_compile_term(term, strlen(term), &selector, reason, sizeof(reason)) != 0)
-        mistake(m, definition_line(binding, BINDING_SELECTOR), "invalid " BINDING_SELECTOR ": %s", reason);
+    else if (selector_compile_term(term, strlen(term), &selector, &error) != 0)
+        mistake(m, definition_line(binding, BINDING_SELECTOR), "invalid " BINDING_SELECTOR ": %s",
+                error_describe(&error));
     selector_destroy(selector);
 }
 

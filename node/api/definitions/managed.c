@@ -94,6 +94,7 @@ static void remove_lifted(struct definitions *set, struct definition *d, uint32_
 void managed_check(struct mistakes *mistakes, struct definitions *set, struct definition *d, uint32_t allowed)
 {
     char text[RULES_TEXT_SIZE];
+    struct error error;
     struct queue_setting attributes[PROPERTIES_MAX];
     struct management m = {manager_of(d), .attributes = attributes};
     struct merged_management merged;
@@ -108,8 +109,8 @@ void managed_check(struct mistakes *mistakes, struct definitions *set, struct de
             mistake(mistakes, p->line, RULES_UNKNOWN_TEXT);
         p->value = definitions_format(set, "%s", rules_format(m.rules, text));
     }
-    if (management_merge(&merged, NULL, &m, allowed, text, sizeof text) != 0)
-        mistake(mistakes, d->line, "%s", text);
+    if (management_merge(&merged, NULL, &m, allowed, &error) != 0)
+        mistake(mistakes, d->line, "%s", error_describe(&error));
     if (definition_get(d, PROPERTY_ORIGINS) != NULL && d->kind == KIND_QUEUE)
         remove_lifted(set, d, m.rules);
     else if (definition_get(d, PROPERTY_ORIGINS) != NULL)

@@ -489,6 +489,7 @@ void apply_plan_check(const struct apply_plan *plan, size_t node_count, const ch
         const struct step *step = &plan->steps[i];
         const struct definition *d = step->definition;
         char title[DEFINITION_TEXT_SIZE];
+        struct error error;
         if (node_count > 0 && apply_step_changes(step, "replicas") &&
             definition_number(d, "replicas") > node_count)
             mistake(mistakes, definition_line(d, "replicas"),
@@ -499,8 +500,8 @@ void apply_plan_check(const struct apply_plan *plan, size_t node_count, const ch
             check_webhook(d, webhook_hosts, mistakes);
         /* An existing queue may have a filter that a new one cannot get. */
         if (apply_step_changes(step, "filter") && definition_get(d, "filter") != NULL &&
-            selector_check(definition_get(d, "filter"), "", title, sizeof(title)) != 0)
-            mistake(mistakes, definition_line(d, "filter"), "invalid filter: %s", title);
+            selector_check(definition_get(d, "filter"), "", &error) != 0)
+            mistake(mistakes, definition_line(d, "filter"), "invalid filter: %s", error_describe(&error));
     }
 }
 

@@ -20,7 +20,7 @@ static const char *without_unit(struct api_call *call, const char *name, const c
 {
     if (value == NULL)
         return NULL;
-    const char *plain = setting_convert(name, value, api_allocate(call, SETTING_NUMBER_SIZE), NULL, 0);
+    const char *plain = setting_convert(name, value, api_allocate(call, SETTING_NUMBER_SIZE), NULL);
     return plain != NULL ? plain : value;
 }
 

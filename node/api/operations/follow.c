@@ -289,9 +289,9 @@ static void follow(struct api_call *call)
                  reason);
         return;
     }
-    char message[256];
-    if (search_check_filter(api_string(call, "filter", ""), message, sizeof(message)) != 0) {
-        api_fail(call, ERR_INVALID_SELECTOR, message);
+    struct error error;
+    if (search_check_filter(api_string(call, "filter", ""), &error) != 0) {
+        api_fail(call, ERR_INVALID_SELECTOR, error_describe(&error));
         return;
     }
     struct following *f = call->state = api_allocate(call, sizeof(*f));

@@ -249,8 +249,7 @@ static void on_decompressed(struct decode_job *job)
 
 static void prepare_selection(const struct api_call *call, struct record_fetch *r)
 {
-    char message[128];
-    int status = selector_compile(api_string(call, "filter", ""), &r->selector, message, sizeof(message));
+    int status = selector_compile(api_string(call, "filter", ""), &r->selector, NULL);
     ASSERT(status == 0);
     r->key = api_string(call, "key", NULL);
     r->text = text_search_create(api_string(call, "search", NULL));

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/label.h"
 #include <inttypes.h>
 #include <string.h>
@@ -12,11 +13,13 @@
 static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
                           size_t reason_size)
 {
+    struct error error;
     int rc = 0;
     *usage = (struct label_usage){0};
     for (size_t i = 0; i < s->count && rc == 0; i++) {
         if (label_key(s->names[i]) != NULL) {
-            rc = label_usage_add(usage, s->names[i], s->values[i], reason, reason_size);
+            rc = error_to_buffer(label_usage_add(usage, s->names[i], s->values[i], &error), &error, reason,
+                                 reason_size);
         }
     }
     return rc;

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/moves/partition_change.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/label.h"
 #include <stdio.h>
 #include <string.h>
@@ -23,8 +24,10 @@ static int check_topic_name(const char *name, int error, char *reason, size_t re
 
 static int check_setting(const char *name, const char *value, char *reason, size_t reason_size)
 {
+    struct error error;
     if (label_key(name) != NULL) {
-        return label_usage_add(&(struct label_usage){0}, name, value, reason, reason_size);
+        return error_to_buffer(label_usage_add(&(struct label_usage){0}, name, value, &error), &error, reason,
+                               reason_size);
     }
     if (strlen(name) > TOPIC_NAME_MAX) {
         (void)snprintf(reason, reason_size, "unknown setting %.64s...", name);

@@ -1,4 +1,5 @@
 #include "node/cluster/metadata/management_record.h"
+#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -46,8 +47,10 @@ int management_merge_record(struct merged_management *result, const struct manag
                             const Flotilla__Management *change, uint32_t allowed, char *reason,
                             size_t reason_size)
 {
+    struct error error;
     struct management decoded = management_decode(change);
-    int rc = management_merge(result, stored, &decoded, allowed, reason, reason_size);
+    int rc = error_to_buffer(management_merge(result, stored, &decoded, allowed, &error), &error, reason,
+                             reason_size);
     management_release(&decoded);
     return rc;
 }

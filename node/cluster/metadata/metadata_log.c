@@ -9,6 +9,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -547,10 +548,12 @@ static size_t proposed_bytes(struct metadata_log *g)
 int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message, char *reason,
                              size_t reason_size)
 {
+    struct error error;
     if (env_sabotaged(g->options.env, SABOTAGE_COMMAND_UNGATED)) {
         return 0;
     }
-    return feature_check_message(message, metadata_feature_level(g->metadata), reason, reason_size);
+    return error_to_buffer(feature_check_message(message, metadata_feature_level(g->metadata), &error),
+                           &error, reason, reason_size);
 }
 
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,

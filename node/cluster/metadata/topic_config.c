@@ -1,8 +1,9 @@
 /* The table of topic settings, with their parsers and list operations. */
-#include "node/cluster/metadata/schemas/schemas.h"
 #include "node/cluster/metadata/topic_config.h"
+#include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/kafka/migration.h"
 #include "proto/label.h"
 #include "proto/util/nearest.h"
@@ -490,8 +491,10 @@ int topic_config_parse(const struct topic_config_key *key, const char *text, int
 int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
                      size_t reason_size)
 {
+    struct error error;
     if (label_key(name) != NULL) {
-        return value != NULL ? label_usage_add(&(struct label_usage){0}, name, value, reason, reason_size)
+        return value != NULL ? error_to_buffer(label_usage_add(&(struct label_usage){0}, name, value, &error),
+                                               &error, reason, reason_size)
                              : 0;
     }
     const struct topic_config_key *key = topic_config_key(name);

@@ -118,9 +118,7 @@ static int check_sender(struct join *j, const struct rpc_join_sender *sender,
 
 static bool parse_peer_address(const char *text, struct address *address)
 {
-    char reason[160];
-    return address_parse(text, address, reason, sizeof reason) == 0 && address->host[0] != '\0' &&
-           address->port != 0;
+    return address_parse(text, address, NULL) == 0 && address->host[0] != '\0' && address->port != 0;
 }
 
 /* Two nodes on different machines cannot reach each other at a loopback address. */

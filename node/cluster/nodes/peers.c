@@ -301,9 +301,10 @@ int peers_start(struct cluster *c, const struct cluster_options *options)
     const struct address_book *book = options->addresses;
     bool is_first_core = core_of_node(c->self.id) == 0;
     struct address own;
-    int status = is_first_core
-                     ? check_list(c, options)
-                     : address_parse(c->self.peer_address, &own, c->start_message, sizeof c->start_message);
+    struct error error;
+    if (!is_first_core && address_parse(c->self.peer_address, &own, &error) != 0)
+        return fail_start(c, error.code, "%s", error_describe(&error));
+    int status = is_first_core ? check_list(c, options) : 0;
     if (status != 0)
         return status;
     t->has_book = book != NULL || c->options.joins;
@@ -370,11 +371,10 @@ static void follow_node(void *data, const Flotilla__NodeRecord *node)
     struct cluster *c = data;
     struct peer_state *peer = cluster_peer_state(c, node->id);
     struct address address;
-    char message[200];
     if (peer != NULL)
         peer->is_leaving = node->state == NODE_LEAVING;
     if ((peer != NULL && node->address_version <= peer->address_version) || is_retired(c, node->id) ||
-        address_parse(node->peer_address, &address, message, sizeof message) != 0 || address.host[0] == '\0')
+        address_parse(node->peer_address, &address, NULL) != 0 || address.host[0] == '\0')
         return;
     if (peer == NULL) {
         if (add_peer(c, node->id, address.host, address.port, node->address_version))

@@ -204,19 +204,18 @@ static bool set_policy(SSL_CTX *ssl, const struct tls_options *options)
            SSL_CTX_set_ciphersuites(ssl, TLS_1_3_SUITES) == 1 && SSL_CTX_set1_groups_list(ssl, GROUPS) == 1;
 }
 
-static int configure(struct tls_context *context, const struct tls_options *options, char *message,
-                     size_t message_size)
+static int configure(struct tls_context *context, const struct tls_options *options, struct error *error)
 {
     struct tls_credentials c = {0};
     struct tls_report report;
     context->has_certificate = options->psk_count == 0 || options->certificate.size > 0;
     int rv = context->has_certificate ? credentials_parse(&c, options, &report) : 0;
     if (rv != 0) {
-        snprintf(message, message_size, "%s", report.reason);
+        error_set(error, rv, "%s", report.reason);
     } else if (!set_policy(context->ssl, options) ||
                (options->psk_count > 0 && !use_psks(context, options)) ||
                (context->has_certificate && !use_credentials(context->ssl, &c, options))) {
-        snprintf(message, message_size, "OpenSSL rejects it: %s", tls_take_error());
+        error_set(error, ERR_INVALID_CONFIG, "OpenSSL rejects it: %s", tls_take_error());
         rv = ERR_INVALID_CONFIG;
     }
     context->authorities = c.authorities;
@@ -228,18 +227,17 @@ static int configure(struct tls_context *context, const struct tls_options *opti
 }
 
 int tls_context_create(struct tls *tls, const struct tls_options *options, struct tls_context **context,
-                       char *message, size_t message_size)
+                       struct error *error)
 {
     ERR_clear_error();
     SSL_CTX *ssl = SSL_CTX_new(TLS_method());
     if (ssl == NULL) {
-        snprintf(message, message_size, "OpenSSL can't be initialized: %s", tls_take_error());
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "OpenSSL can't be initialized: %s", tls_take_error());
     }
     struct tls_context *created = memory_alloc(sizeof(*created));
     *created = (struct tls_context){.tls = tls, .references = 1, .ssl = ssl, .kind = options->kind};
     SSL_CTX_set_app_data(ssl, created);
-    int rv = configure(created, options, message, message_size);
+    int rv = configure(created, options, error);
     if (rv == 0)
         *context = created;
     else

@@ -64,7 +64,7 @@ struct tls_context;
  * afterwards. Returns 0, or ERR_INVALID_CONFIG and a message that contains no secret. `tls` is only stored
  * here, and dates are not checked. [any thread] */
 int tls_context_create(struct tls *tls, const struct tls_options *options, struct tls_context **context,
-                       char *message, size_t message_size);
+                       struct error *error);
 struct tls_context *tls_context_ref(struct tls_context *context); /* [any thread] */
 void tls_context_unref(struct tls_context *context);              /* Accepts NULL. [any thread] */
 

@@ -1,7 +1,6 @@
 /* Searches one log; see log_search.h. */
 #include "node/monitor/trace/log_search.h"
 #include "node/env/decode_pool.h"
-#include "node/env/work/decode_pool.h"
 #include "node/monitor/trace/tracer.h"
 #include "node/partition/abort_set.h"
 #include "node/partition/partition.h"

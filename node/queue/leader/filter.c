@@ -1,9 +1,10 @@
 /* Implements the filters of queues and scans. */
 #include "node/queue/leader/filter.h"
+#include "node/env/costly_job.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
-#include "node/env/costly_job.h"
 #include "node/selector/selector.h"
+#include "proto/error_buffer.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -44,9 +45,11 @@ struct filter {
 int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, char *message,
                   size_t message_size)
 {
+    struct error error;
     struct filter f = {0};
     int status = text != NULL && *text != '\0'
-                     ? selector_compile_as(syntax, text, &f.selector, message, message_size)
+                     ? error_to_buffer(selector_compile_as(syntax, text, &f.selector, &error), &error,
+                                       message, message_size)
                      : 0;
     *filter = status == 0 && f.selector != NULL ? memory_dup(&f, sizeof(f)) : NULL;
     return status;

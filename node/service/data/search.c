@@ -186,10 +186,9 @@ static int examine_chunks(struct search_op *op)
 static void examine(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
-    char message[128];
     if (!text_search_begin(op->text, job))
         return;
-    op->status = selector_compile(op->step->filter, &op->selector, message, sizeof(message));
+    op->status = selector_compile(op->step->filter, &op->selector, NULL);
     if (op->status == 0)
         op->status = examine_chunks(op);
     selector_destroy(op->selector);
@@ -386,8 +385,7 @@ void service_search(const struct session *session, struct search_step *step,
     async_submitted(&step->async);
 }
 
-int search_check_filter(const char *filter, char *message, size_t message_size)
+int search_check_filter(const char *filter, struct error *error)
 {
-    return selector_check(filter, "; to find plain text, use search (--search) instead of filter", message,
-                          message_size);
+    return selector_check(filter, "; to find plain text, use search (--search) instead of filter", error);
 }

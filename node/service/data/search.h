@@ -53,7 +53,7 @@ struct search_step {
 };
 
 /* Returns 0, or ERR_INVALID_SELECTOR and a message that also explains how to search for text. */
-int search_check_filter(const char *filter, char *message, size_t message_size);
+int search_check_filter(const char *filter, struct error *error);
 /* Performs one step on the local leader. Needs the right to read the topic, and charges the fetch quota. */
 void service_search(const struct session *session, struct search_step *step,
                     void (*cb)(struct search_step *step, int status));

@@ -96,20 +96,20 @@ static json_t *run_start(json_t *arguments)
     const json_t *flags = json_object_get(arguments, "flags");
     struct node_config *config = &nodes.configs[index];
     struct env *env = local_nodes_env(&nodes, index);
-    char message[1024], *argv[FLAGS_MAX] = {"flotillad"}, *environment[] = {NULL};
+    struct error error;
+    char *argv[FLAGS_MAX] = {"flotillad"}, *environment[] = {NULL};
     ASSERT(json_array_size(flags) + 1 < FLAGS_MAX);
     for (size_t i = 0; i < json_array_size(flags); i++)
         argv[i + 1] = (char *)(uintptr_t)json_string_value(json_array_get(flags, i));
-    check(config_load(config, &built_protocols, (int)json_array_size(flags) + 1, argv, environment, message,
-                      sizeof message),
-          message);
+    check(config_load(config, &built_protocols, (int)json_array_size(flags) + 1, argv, environment, &error),
+          error.message);
     config->http_off = true;
     if (config->archive.url[0] != '\0')
         sim_bucket_configure(&config->archive);
     env->small_thresholds = threshold_mask(json_object_get(arguments, "small_thresholds"));
     if (node_must_join(env, config)) {
         struct node_join *join;
-        check(node_join_start(env, config, &join, on_joined, &join, message, sizeof message), message);
+        check(node_join_start(env, config, &join, on_joined, &join, &error), error.message);
         ASSERT(sim_run_until(nodes.sim, PATIENCE_S * NS_PER_S, has_joined, &join));
     }
     nodes.processes[index].cluster = &nodes; /* Run as a host even with one core, as flotillad does. */

@@ -308,11 +308,11 @@ static void lose_majority(struct disaster *d)
 
 static void force_recover(struct disaster *d, struct sim_node *n)
 {
-    char message[1024];
+    struct error error;
     kill_node(n, 0);
     struct env *env = sim_host_restart(n->host);
-    if (repair_command_run(env, &n->config, REPAIR_FORCE_RECOVER, message, sizeof(message)) != 0)
-        report_violation(d, "--force-recover failed on node %u: %s", n->id, message);
+    if (repair_command_run(env, &n->config, REPAIR_FORCE_RECOVER, NULL, &error) != 0)
+        report_violation(d, "--force-recover failed on node %u: %s", n->id, error.message);
     sim_host_kill(n->host);
 }
 

@@ -108,13 +108,12 @@ static void start_former_directory(struct run *r, const struct sim_node *n, stru
     static const struct host_callbacks callbacks = {.open_loop = open_loop, .fatal = ignore_fatal};
     struct node_config *config = memory_alloc(sizeof(*config));
     struct host *process;
-    char message[1024];
+    struct error error;
 
     *config = n->config;
     snprintf(config->peers[n->id - 1].host, sizeof(config->peers[0].host), "%s", sim_host_name(other));
-    if (host_start(sim_host_restart(other), config, &callbacks, other, &process, message, sizeof(message)) !=
-        0) {
-        history_fail(&r->history, "a former data directory does not start: %s", message);
+    if (host_start(sim_host_restart(other), config, &callbacks, other, &process, &error) != 0) {
+        history_fail(&r->history, "a former data directory does not start: %s", error.message);
         return;
     }
 

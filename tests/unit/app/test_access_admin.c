@@ -519,14 +519,13 @@ static void test_invalid_file_stops_start_without_revealing_content(void **state
     };
     local_nodes_stop_node(&cluster, 0, true);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        char message[1024];
+        struct error error;
         struct node *node;
         write_users(0, cases[i].text);
-        assert_int_equal(node_start(cluster.env, &cluster.configs[0], &node, message, sizeof(message)),
-                         ERR_INVALID_CONFIG);
-        assert_non_null(strstr(message, USERS_FILE));
-        assert_non_null(strstr(message, cases[i].reason));
-        assert_null(strstr(message, "hunter2"));
+        assert_int_equal(node_start(cluster.env, &cluster.configs[0], &node, &error), ERR_INVALID_CONFIG);
+        assert_non_null(strstr(error.message, USERS_FILE));
+        assert_non_null(strstr(error.message, cases[i].reason));
+        assert_null(strstr(error.message, "hunter2"));
     }
 }
 

@@ -287,12 +287,12 @@ static void test_localhost_is_advertised_unchanged(void **state)
 static void test_wildcard_address_is_rejected_as_advertised_host(void **state)
 {
     struct node_config config;
-    char message[256];
+    struct error error;
     (void)state;
     config_defaults(&config, &built_protocols);
     snprintf(config.advertise_host, sizeof(config.advertise_host), "0.0.0.0");
-    assert_int_equal(config_complete(&config, message, sizeof(message)), ERR_INVALID_CONFIG);
-    assert_non_null(strstr(message, "advertise-host"));
+    assert_int_equal(config_complete(&config, &error), ERR_INVALID_CONFIG);
+    assert_non_null(strstr(error.message, "advertise-host"));
 }
 
 int main(void)

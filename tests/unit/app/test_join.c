@@ -29,7 +29,7 @@ struct host {
     struct node_join *join;
     struct node *node;
     int status; /* The result of the join, or PENDING. */
-    char message[1024];
+    struct error error;
 };
 
 struct world {
@@ -48,7 +48,7 @@ static void on_joined(void *data, int status, const char *message)
     struct host *h = data;
     h->join = NULL;
     h->status = status;
-    snprintf(h->message, sizeof h->message, "%s", message);
+    snprintf(h->error.message, sizeof h->error.message, "%s", message);
 }
 
 static struct env *env_of(struct host *h)
@@ -61,9 +61,9 @@ static int start(struct host *h)
 {
     struct env *env = env_of(h);
     if (!node_must_join(env, &h->config))
-        return h->status = node_start(env, &h->config, &h->node, h->message, sizeof h->message);
+        return h->status = node_start(env, &h->config, &h->node, &h->error);
     h->status = PENDING;
-    return node_join_start(env, &h->config, &h->join, on_joined, h, h->message, sizeof h->message);
+    return node_join_start(env, &h->config, &h->join, on_joined, h, &h->error);
 }
 
 static void run_for(struct world *w, uint64_t ns)
@@ -185,7 +185,7 @@ static uint32_t await_active(struct world *w, struct host *h)
 {
     RUN_UNTIL(w, h->status < 0 || is_ready(h));
     if (h->status < 0)
-        fail_msg("%s", h->message);
+        fail_msg("%s", h->error.message);
     uint32_t id = cluster_self(h->node->cluster);
     assert_int_equal(metadata_node(cluster_metadata(h->node->cluster), id)->state, NODE_ACTIVE);
     return id;
@@ -202,8 +202,8 @@ static void assert_rejected(struct world *w, struct host *h, int status, const c
     assert_int_equal(start(h), 0);
     RUN_UNTIL(w, h->status != PENDING);
     assert_int_equal(h->status, status);
-    if (strstr(h->message, text) == NULL)
-        fail_msg("%s", h->message);
+    if (strstr(h->error.message, text) == NULL)
+        fail_msg("%s", h->error.message);
 }
 
 /* ---- ids ---- */
@@ -804,7 +804,7 @@ static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **
     run_for(w, NS_PER_S);
     crash(second);
     assert_int_equal(start(joiner(w, 2, 1)), ERR_CLUSTER_MISMATCH);
-    assert_non_null(strstr(second->message, "holds a cluster of its own"));
+    assert_non_null(strstr(second->error.message, "holds a cluster of its own"));
     configure(second);
     assert_int_equal(sim_disk_flip(second->host, "/data/identity", 20), 0);
     join(w, second);

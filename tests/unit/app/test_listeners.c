@@ -35,13 +35,14 @@ static uint8_t topic_id[16];
 
 static void add_listener(struct node_config *config, const struct network *network, const char *protocol)
 {
-    char text[200], message[320];
+    char text[200];
+    struct error error;
     bool native = strcmp(protocol, PROTOCOL_NATIVE) == 0;
     snprintf(text, sizeof(text), "%s=%s://:%u?advertise=[%s%u]:%u", network->name, protocol,
              native ? network->native_bind : network->kafka_bind, network->host, config->node_id,
              (native ? network->native_advertised : network->kafka_advertised) + config->node_id);
-    if (listener_list_parse(&config->listeners, config->protocols, text, message, sizeof(message)) != 0)
-        fail_msg("%s", message);
+    if (listener_list_parse(&config->listeners, config->protocols, text, &error) != 0)
+        fail_msg("%s", error.message);
 }
 
 static void inside_only(struct node_config *config)

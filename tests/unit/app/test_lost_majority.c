@@ -68,9 +68,9 @@ static void start_majority(void)
 
 static int run_command(unsigned node, enum repair_command command)
 {
-    char message[1024];
+    struct error error;
     struct env *env = sim_host_restart(cluster.hosts[node]);
-    int rv = repair_command_run(env, &cluster.configs[node], command, message, sizeof message);
+    int rv = repair_command_run(env, &cluster.configs[node], command, NULL, &error);
     sim_host_kill(cluster.hosts[node]);
     return rv;
 }
@@ -259,10 +259,10 @@ static void test_force_bootstrap_waits_if_a_peer_holds_data(void **state)
 
 static void test_repair_commands_reject_wrong_data_directory(void **state)
 {
-    char message[1024];
+    struct error error;
     (void)state;
     assert_int_equal(repair_command_run(local_nodes_env(&cluster, 0), &cluster.configs[0],
-                                        REPAIR_FORCE_RECOVER, message, sizeof message),
+                                        REPAIR_FORCE_RECOVER, NULL, &error),
                      ERR_LOCKED);
     kill_all();
     wipe(0);
@@ -704,15 +704,14 @@ static void test_only_replica_that_successor_created_returns_with_it(void **stat
 static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
 {
     struct local_nodes *f = *state;
-    char message[1024];
+    struct error error;
     local_nodes_stop_node(f, 0, true);
     struct env *env = env_uv_create(0);
-    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, message, sizeof message),
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, NULL, &error),
                      ERR_EXISTS);
-    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_ACCEPT_FORMER, message, sizeof message),
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_ACCEPT_FORMER, NULL, &error),
                      ERR_NOT_FOUND);
-    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
-                     0);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, NULL, &error), 0);
     env_destroy(env);
 }
 

@@ -13,24 +13,21 @@ static void test_start_reports_conflict_when_directory_or_port_is_in_use(void **
 {
     struct local_nodes *cluster = *state;
     struct node *second;
-    char message[1024];
+    struct error error;
     struct node_config config = cluster->configs[0];
-    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)), ERR_LOCKED);
+    assert_int_equal(node_start(cluster->env, &config, &second, &error), ERR_LOCKED);
     snprintf(config.data_dir, sizeof(config.data_dir), "%s/second", cluster->directory);
     *config_port(&config, "native") = node_client_port(cluster->nodes[0]);
-    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
-                     ERR_ADDRESS_IN_USE);
-    assert_non_null(strstr(message, "client-port"));
+    assert_int_equal(node_start(cluster->env, &config, &second, &error), ERR_ADDRESS_IN_USE);
+    assert_non_null(strstr(error.message, "client-port"));
     *config_port(&config, "native") = 0;
     *config_port(&config, "http") = node_http_port(cluster->nodes[0]);
-    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
-                     ERR_ADDRESS_IN_USE);
-    assert_non_null(strstr(message, "http-port"));
+    assert_int_equal(node_start(cluster->env, &config, &second, &error), ERR_ADDRESS_IN_USE);
+    assert_non_null(strstr(error.message, "http-port"));
     *config_port(&config, "http") = 0;
     config.peer_port = node_peer_port(cluster->nodes[0]);
-    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
-                     ERR_ADDRESS_IN_USE);
-    assert_non_null(strstr(message, "peer-port"));
+    assert_int_equal(node_start(cluster->env, &config, &second, &error), ERR_ADDRESS_IN_USE);
+    assert_non_null(strstr(error.message, "peer-port"));
 }
 
 static void test_records_survive_a_restart(void **state)
@@ -70,7 +67,7 @@ static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(
     struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    char reason[1024] = "";
+    struct error error = {0};
     const struct node_config alone = cluster->configs[0];
     const struct node_config completed = cluster->nodes[0]->config;
     local_nodes_connect(cluster, 0, &c);
@@ -80,18 +77,17 @@ static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(
     for (unsigned i = 0; i < 3; i++)
         cluster->configs[0].peers[i] = (struct config_peer){.id = i + 1, .host = "127.0.0.1", .port = 1};
     cluster->configs[0].peer_count = 3;
-    assert_int_equal(
-        node_start(cluster->env, &cluster->configs[0], &cluster->nodes[0], reason, sizeof(reason)),
-        ERR_CLUSTER_MISMATCH);
-    assert_non_null(strstr(reason, "has run without peers"));
-    assert_null(strstr(reason, "cluster-id"));
-    reason[0] = '\0';
+    assert_int_equal(node_start(cluster->env, &cluster->configs[0], &cluster->nodes[0], &error),
+                     ERR_CLUSTER_MISMATCH);
+    assert_non_null(strstr(error.message, "has run without peers"));
+    assert_null(strstr(error.message, "cluster-id"));
+    error.message[0] = '\0';
     memcpy(cluster->configs[0].cluster_id, completed.cluster_id, sizeof(completed.cluster_id));
     local_nodes_start_node(cluster, 0);
-    node_on_fatal(cluster->nodes[0], note_reason, reason);
-    run_until(cluster->env, has_reason, reason, 5000);
-    assert_non_null(strstr(reason, "metadata/0 belongs to node 1, "));
-    assert_non_null(strstr(reason, "(known: 1)"));
+    node_on_fatal(cluster->nodes[0], note_reason, error.message);
+    run_until(cluster->env, has_reason, error.message, 5000);
+    assert_non_null(strstr(error.message, "metadata/0 belongs to node 1, "));
+    assert_non_null(strstr(error.message, "(known: 1)"));
     local_nodes_stop_node(cluster, 0, false);
     cluster->configs[0] = alone;
     local_nodes_start_node(cluster, 0);

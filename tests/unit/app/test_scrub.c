@@ -136,10 +136,9 @@ static void stop_and_corrupt_metadata(void)
 
 static void force_recovery(void)
 {
-    char message[1024];
-    assert_int_equal(
-        repair_command_run(cluster.env, &cluster.configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
-        0);
+    struct error error;
+    assert_int_equal(repair_command_run(cluster.env, &cluster.configs[0], REPAIR_FORCE_RECOVER, NULL, &error),
+                     0);
     local_nodes_start_node(&cluster, 0);
     await_two_passes();
     create_another_topic();

@@ -210,7 +210,7 @@ static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
 static void test_upgrade_makes_every_data_directory_reject_old_binary(void **state)
 {
     struct local_nodes *cluster = *state;
-    char message[1024];
+    struct error error;
     restart_with_max_level(cluster, OLD, NEXT);
     assert_int_equal(upgrade(cluster, false).status, 0);
     assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), NEXT);
@@ -223,7 +223,7 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     for (unsigned i = 0; i < NODES; i++) {
         struct env *env = sim_host_restart(cluster->hosts[i]);
         env->max_feature_level = CURRENT;
-        assert_int_equal(node_start(env, &cluster->configs[i], &cluster->nodes[i], message, sizeof message),
+        assert_int_equal(node_start(env, &cluster->configs[i], &cluster->nodes[i], &error),
                          ERR_UNSUPPORTED_VERSION);
     }
 }
@@ -340,7 +340,7 @@ static void test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snap
     struct metadata *copy = metadata_create();
     metadata_snapshot(metadata_of(cluster, 0), &snapshot);
     assert_int_equal(metadata_restore(copy, snapshot.data, snapshot.size), 0);
-    assert_int_equal(feature_check_message(&metadata_cluster(copy)->base, CURRENT, NULL, 0), ERR_UNSUPPORTED);
+    assert_int_equal(feature_check_message(&metadata_cluster(copy)->base, CURRENT, NULL), ERR_UNSUPPORTED);
     metadata_destroy(copy);
     bytes_close(&snapshot);
 }
@@ -356,7 +356,7 @@ static void test_entries_and_requests_of_the_next_level_are_rejected(void **stat
     const Flotilla__MetadataEntry *entry =
         METADATA_ENTRY(METADATA_COMMAND(SET_NODE_STATE, .set_node_state = &body));
     body.state = NODE_LEAVING;
-    assert_int_equal(feature_check_message(&entry->base, CURRENT, NULL, 0), 0);
+    assert_int_equal(feature_check_message(&entry->base, CURRENT, NULL), 0);
     body.state = NEXT_NUMBER;
     assert_int_equal(metadata_log_propose(&c->metadata_log, &p, entry, NULL), ERR_UNSUPPORTED);
     assert_int_equal(

@@ -20,7 +20,7 @@ enum { ARGUMENTS_MAX = 16 };
 
 struct load {
     struct node_config config;
-    char message[1024];
+    struct error error;
     int status;
 };
 
@@ -36,8 +36,8 @@ static void load(struct load *l, const char *arguments, const char *environment)
         argv[argc++] = item;
     for (char *rest = variables, *item; rest != NULL && *rest != '\0' && (item = strsep(&rest, "|")) != NULL;)
         env[count++] = item;
-    l->message[0] = '\0';
-    l->status = config_load(&l->config, &built_protocols, argc, argv, env, l->message, sizeof(l->message));
+    error_clear(&l->error);
+    l->status = config_load(&l->config, &built_protocols, argc, argv, env, &l->error);
 }
 
 static void assert_contains(const char *text, const char *part)
@@ -50,7 +50,7 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 {
     load(l, arguments, environment);
     if (l->status != 0)
-        fail_msg("rejected: %s", l->message);
+        fail_msg("rejected: %s", l->error.message);
 }
 
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
@@ -115,7 +115,7 @@ static void identify(struct load *l, const char *arguments)
 {
     struct env *env = env_uv_create(0);
     load_ok(l, arguments, "FLOTILLA_DATA_DIR=/nonexistent");
-    assert_int_equal(config_identify(env, &l->config, l->message, sizeof(l->message)), 0);
+    assert_int_equal(config_identify(env, &l->config, &l->error), 0);
     env_destroy(env);
 }
 
@@ -252,7 +252,7 @@ static void test_invalid_settings_are_rejected_with_a_reason(void **state)
         load(&l, mistakes[i].arguments, mistakes[i].environment);
         if (l.status != ERR_INVALID_CONFIG)
             fail_msg("accepted: %s %s", mistakes[i].arguments, mistakes[i].environment);
-        assert_contains(l.message, mistakes[i].expected);
+        assert_contains(l.error.message, mistakes[i].expected);
     }
 }
 
@@ -289,7 +289,7 @@ static void test_yaml_file_is_parsed(void **state)
               "# a node\nnode-id: 2\npeers:\n  - 1@127.0.0.1:9292\n  - 2@127.0.0.1:9293\nlog-level: warn\n"
               "heartbeat: 50ms\nrack: \"r 1\"\n",
               "", "");
-    assert_string_equal(l.message, "");
+    assert_string_equal(l.error.message, "");
     assert_int_equal(l.config.node_id, 2);
     assert_int_equal(l.config.peer_count, 2);
     assert_int_equal(l.config.log_level, LOG_WARN);
@@ -305,7 +305,7 @@ static void test_flags_override_environment_which_overrides_file(void **state)
     struct load l;
     const char *file = "client-port: 1001\nhttp-port: 1002\nlog-level: warn\n";
     with_file(&l, file, "--client-port|3001", "FLOTILLA_CLIENT_PORT=2001|FLOTILLA_HTTP_PORT=2002");
-    assert_string_equal(l.message, "");
+    assert_string_equal(l.error.message, "");
     assert_int_equal(*config_port(&l.config, "native"), 3001);
     assert_int_equal(*config_port(&l.config, "http"), 2002);
     assert_int_equal(l.config.log_level, LOG_WARN);
@@ -344,7 +344,7 @@ static void test_invalid_file_is_rejected_with_line_number(void **state)
         with_file(&l, bad_files[i].text, "", "");
         if (l.status != ERR_INVALID_CONFIG)
             fail_msg("accepted: %s", bad_files[i].text);
-        assert_contains(l.message, bad_files[i].expected);
+        assert_contains(l.error.message, bad_files[i].expected);
     }
 }
 
@@ -355,7 +355,7 @@ static void assert_listeners(const struct load *l, const char *expected)
 {
     struct listener_list list;
     char text[4096] = "", bind[ADDRESS_TEXT_SIZE], advertised[ADDRESS_TEXT_SIZE];
-    assert_string_equal(l->message, "");
+    assert_string_equal(l->error.message, "");
     config_listeners(&l->config, &list);
     for (unsigned i = 0; i < list.count; i++) {
         const struct listener_config *item = &list.items[i];
@@ -434,7 +434,7 @@ static void test_listeners_over_the_limit_are_rejected(void **state)
         load(&l, flags, "");
         assert_int_equal(l.status, count <= LISTENERS_MAX ? 0 : ERR_INVALID_CONFIG);
     }
-    assert_contains(l.message, "at most 24 listeners");
+    assert_contains(l.error.message, "at most 24 listeners");
 }
 
 /* ---- security ---- */
@@ -455,7 +455,7 @@ static void assert_rejected(const struct security_case *c, struct load *l)
     load(l, c->arguments, "");
     if (l->status != ERR_INVALID_CONFIG)
         fail_msg("accepted: %s", c->arguments);
-    assert_contains(l->message, c->reason);
+    assert_contains(l->error.message, c->reason);
 }
 
 static void test_security_defaults_are_strict_once_credentials_are_set(void **state)
@@ -489,7 +489,7 @@ static void test_explicit_security_values_are_kept_when_completed_again(void **s
     (void)state;
     struct load l;
     load_ok(&l, PEER_SECRET TLS_FILES "--peer-security=accept|--access-control=off", "");
-    assert_int_equal(config_complete(&l.config, l.message, sizeof(l.message)), 0);
+    assert_int_equal(config_complete(&l.config, &l.error), 0);
     assert_int_equal(l.config.security.peer_security, PEER_SECURITY_ACCEPT);
     assert_int_equal(l.config.security.access_control, ACCESS_OFF);
 }
@@ -573,8 +573,8 @@ static void test_port_off_loopback_needs_full_security_or_insecure(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_rejected(&cases[i], &l);
-        assert_contains(l.message, "`insecure: true`");
-        assert_contains(l.message, "`flotilla init`");
+        assert_contains(l.error.message, "`insecure: true`");
+        assert_contains(l.error.message, "`flotilla init`");
         load_ok(&l, cases[i].arguments, "FLOTILLA_INSECURE=true");
     }
 }
@@ -621,8 +621,8 @@ static void test_security_error_names_the_configuration_file(void **state)
     struct load l;
     with_file(&l, "tls-key-file: k\n", "", "");
     assert_int_equal(l.status, ERR_INVALID_CONFIG);
-    assert_memory_equal(l.message, "/tmp/", strlen("/tmp/"));
-    assert_contains(l.message, ": tls-key-file needs tls-cert-file");
+    assert_memory_equal(l.error.message, "/tmp/", strlen("/tmp/"));
+    assert_contains(l.error.message, ": tls-key-file needs tls-cert-file");
 }
 
 static void test_credential_variables_of_the_tool_are_ignored(void **state)
@@ -655,13 +655,13 @@ static void test_protocol_that_is_not_built_is_rejected_with_advice(void **state
     (void)state;
     static struct node_config config;
     const struct protocol_list protocols = {{built_protocols.items[0]}, 1, {"kafka"}};
-    char message[512], *flags[] = {"--kafka-port=1", "--listeners=native://:1,kafka://:2"};
+    struct error error;
+    char *flags[] = {"--kafka-port=1", "--listeners=native://:1,kafka://:2"};
     for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
         char *argv[] = {"flotillad", flags[i]};
-        assert_int_equal(config_load(&config, &protocols, 2, argv, NULL, message, sizeof(message)),
-                         ERR_INVALID_CONFIG);
-        assert_contains(message, "built without the protocol kafka");
-        assert_contains(message, "FLOTILLA_PROTOCOLS");
+        assert_int_equal(config_load(&config, &protocols, 2, argv, NULL, &error), ERR_INVALID_CONFIG);
+        assert_contains(error.message, "built without the protocol kafka");
+        assert_contains(error.message, "FLOTILLA_PROTOCOLS");
     }
 }
 
@@ -693,7 +693,7 @@ static void test_printed_defaults_are_a_valid_file(void **state)
     char *text = printed(config_print_defaults);
     with_file(&l, text, "", "");
     free(text);
-    assert_string_equal(l.message, "");
+    assert_string_equal(l.error.message, "");
     assert_int_equal(*config_port(&l.config, "native"), 9192);
 }
 

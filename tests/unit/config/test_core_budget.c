@@ -63,7 +63,7 @@ static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void *
     (void)state;
     struct node_config remaining = core_of(0, 1, 8), surplus = core_of(7, 1, 8);
     remaining.memory_bytes = surplus.memory_bytes = 128 * MIB;
-    assert_int_equal(core_budget_check(&surplus, 0, NULL, 0), 0);
+    assert_int_equal(core_budget_check(&surplus, 0, NULL), 0);
     core_budget_divide(&remaining, 0);
     core_budget_divide(&surplus, 0);
     assert_int_equal(remaining.max_replicas, 20000);
@@ -73,14 +73,14 @@ static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void *
 static void test_too_little_memory_for_the_cores_is_an_error(void **state)
 {
     (void)state;
-    char message[256];
+    struct error error;
     struct node_config c = core_of(0, 8, 8);
-    assert_int_equal(core_budget_check(&c, GIB, message, sizeof message), 0); /* The default grows. */
-    assert_int_equal(core_budget_check(&c, 512 * MIB, message, sizeof message), ERR_INVALID_CONFIG);
+    assert_int_equal(core_budget_check(&c, GIB, &error), 0); /* The default grows. */
+    assert_int_equal(core_budget_check(&c, 512 * MIB, &error), ERR_INVALID_CONFIG);
     c.memory_bytes = 256 * MIB;
-    assert_int_equal(core_budget_check(&c, 64 * GIB, message, sizeof message), ERR_INVALID_CONFIG);
-    assert_string_equal(message, "memory-bytes is 256 MiB, but 8 cores need at least 512 MiB; raise "
-                                 "memory-bytes, or set cores to at most 4");
+    assert_int_equal(core_budget_check(&c, 64 * GIB, &error), ERR_INVALID_CONFIG);
+    assert_string_equal(error.message, "memory-bytes is 256 MiB, but 8 cores need at least 512 MiB; raise "
+                                       "memory-bytes, or set cores to at most 4");
 }
 
 static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)

@@ -18,7 +18,7 @@ struct fixture {
     struct env *env;
     char directory[64];
     struct node_config config;
-    char message[1024];
+    struct error error;
 };
 
 static int set_up(void **state)
@@ -46,17 +46,17 @@ static uint32_t choose(struct fixture *f, uint32_t cpus, const char *flags)
     snprintf(line, sizeof line, "flotillad --data-dir=%s %s", f->directory, flags);
     for (char *word = strtok_r(line, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest))
         argv[argc++] = word;
-    int rv = config_load(&f->config, &built_protocols, argc, argv, NULL, f->message, sizeof f->message);
+    int rv = config_load(&f->config, &built_protocols, argc, argv, NULL, &f->error);
     if (rv == 0)
-        rv = config_choose_cores(f->env, &f->config, cpus, f->message, sizeof f->message);
+        rv = config_choose_cores(f->env, &f->config, cpus, &f->error);
     return rv == 0 ? f->config.cores : 0;
 }
 
 static void expect_error(struct fixture *f, const char *flags, const char *text)
 {
     assert_int_equal(choose(f, 8, flags), 0);
-    if (strstr(f->message, text) == NULL)
-        fail_msg("\"%s\" lacks \"%s\"", f->message, text);
+    if (strstr(f->error.message, text) == NULL)
+        fail_msg("\"%s\" lacks \"%s\"", f->error.message, text);
 }
 
 static void test_default_of_new_directory_follows_the_machine(void **state)
@@ -84,7 +84,8 @@ static void test_existing_directory_keeps_its_number(void **state)
     struct fixture *f = *state;
     struct data_dir *dir;
     struct address_book book = {0};
-    assert_int_equal(data_dir_open(f->env, f->directory, 1, "c", &dir, f->message, sizeof f->message), 0);
+    assert_int_equal(
+        data_dir_open(f->env, f->directory, 1, "c", &dir, f->error.message, sizeof f->error.message), 0);
     data_dir_close(dir);
     assert_int_equal(choose(f, 8, SERVER), 1);
     assert_int_equal(choose(f, 8, SERVER "--cores=auto"), 7);

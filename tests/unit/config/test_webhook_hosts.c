@@ -43,12 +43,12 @@ static void test_other_or_ambiguous_url_is_rejected(void **state)
 
 static void test_malformed_list_is_rejected(void **state)
 {
-    char message[256];
+    struct error error;
     (void)state;
-    assert_int_equal(webhook_hosts_validate(hosts, message, sizeof(message)), 0);
+    assert_int_equal(webhook_hosts_validate(hosts, &error), 0);
     FOR_EACH_TEXT (list, "https://a.test", "a.test/x", "a,*b.test", "a.*", ".a.test", ":80", "a:0", "a:1:*",
                    "::1")
-        if (webhook_hosts_validate(*list, message, sizeof(message)) == 0)
+        if (webhook_hosts_validate(*list, &error) == 0)
             fail_msg("%s", *list);
 }
 

@@ -144,9 +144,9 @@ static void connect_sockets(struct fixture *f, struct end *client, struct end *s
 static struct tls_context *create_context(struct fixture *f, const struct tls_options *options)
 {
     struct tls_context *context;
-    char message[256];
-    if (tls_context_create(f->tls, options, &context, message, sizeof(message)) != 0)
-        fail_msg("%s", message);
+    struct error error;
+    if (tls_context_create(f->tls, options, &context, &error) != 0)
+        fail_msg("%s", error.message);
     return context;
 }
 

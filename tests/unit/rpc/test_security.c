@@ -47,7 +47,7 @@ static void restart(struct nodes *s, uint32_t id, enum peer_security mode, unsig
     static struct metrics metrics[NODES + 1];
     struct test_node *n = &s->node[id];
     struct node_config *c = &configs[id];
-    char message[2048];
+    struct error error;
     sim_host_kill(n->host);
     sim_host_restart(n->host);
     *c = (struct node_config){.node_id = id, .cluster_id = "test", .security.peer_security = mode};
@@ -59,8 +59,8 @@ static void restart(struct nodes *s, uint32_t id, enum peer_security mode, unsig
     if (credentials & SECRET)
         strcpy(c->security.peer_secret_file, "/secret");
     metrics_init(&metrics[id]);
-    if (keyring_open(env_of(s, id), s->logger, &metrics[id], c, &n->keyring, message, sizeof message) != 0)
-        fail_msg("%s", message);
+    if (keyring_open(env_of(s, id), s->logger, &metrics[id], c, &n->keyring, &error) != 0)
+        fail_msg("%s", error.message);
     n->security = mode;
     node_start(s, n, id, "test");
     run_ms(s, SETTLE_MS);
@@ -151,11 +151,10 @@ static struct tls_context *context_with(struct nodes *s, const struct certificat
 {
     struct certificate c;
     struct tls_context *context;
-    char message[256];
+    struct error error;
     create_certificate(&c, issuer, names);
     const struct tls_options options = certificate_tls_options(&c, NULL);
-    assert_int_equal(
-        tls_context_create(tls_create(env_of(s, 0)), &options, &context, message, sizeof message), 0);
+    assert_int_equal(tls_context_create(tls_create(env_of(s, 0)), &options, &context, &error), 0);
     return context;
 }
 

@@ -17,14 +17,13 @@ struct fixture {
     struct metrics metrics;
     struct node_config config;
     struct audit *audit;
-    char message[2048];
+    struct error error;
     json_t *lines;
 };
 
 static int open_log(struct fixture *f)
 {
-    return audit_open(sim_host_env(f->host), NULL, &f->metrics, &f->config, &f->audit, f->message,
-                      sizeof(f->message));
+    return audit_open(sim_host_env(f->host), NULL, &f->metrics, &f->config, &f->audit, &f->error);
 }
 
 static void on_closed(void *data)
@@ -184,7 +183,7 @@ static void test_start_fails_if_the_file_cannot_be_created(void **state)
     close_log(f);
     strcpy(f->config.security.audit_log_file, "/missing/audit");
     assert_int_equal(open_log(f), ERR_NOT_FOUND);
-    assert_non_null(strstr(f->message, "audit-log-file /missing/audit"));
+    assert_non_null(strstr(f->error.message, "audit-log-file /missing/audit"));
 }
 
 static void on_other_closed(void *data)
@@ -203,7 +202,7 @@ static void test_cores_of_a_host_share_the_file_and_the_rate_of_failures(void **
     assert_int_equal(open_log(f), 0);
     f->config.node_id = node_id_of(1, 1);
     metrics_init(&metrics);
-    assert_int_equal(audit_open(sim_host_add_loop(f->host), NULL, &metrics, &f->config, &other, NULL, 0), 0);
+    assert_int_equal(audit_open(sim_host_add_loop(f->host), NULL, &metrics, &f->config, &other, NULL), 0);
     for (unsigned i = 0; i < 3000; i++)
         audit_record(i % 2 == 0 ? f->audit : other, &denial);
     size_t count = read_lines(f, "/audit");

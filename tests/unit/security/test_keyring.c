@@ -30,7 +30,7 @@ struct fixture {
     struct keyring *keyring;
     struct certificate ca, own;
     unsigned changes;
-    char message[2048];
+    struct error error;
 };
 
 static int64_t wall_ms(void *env)
@@ -112,13 +112,13 @@ static void use_secret(struct fixture *f, const char *text)
 
 static int try_open(struct fixture *f, struct env *env)
 {
-    return keyring_open(env, f->logger, &f->metrics, &f->config, &f->keyring, f->message, sizeof(f->message));
+    return keyring_open(env, f->logger, &f->metrics, &f->config, &f->keyring, &f->error);
 }
 
 static void open_keyring(struct fixture *f)
 {
     if (try_open(f, f->env) != 0)
-        fail_msg("%s", f->message);
+        fail_msg("%s", f->error.message);
 }
 
 static void assert_contains(const char *text, const char *part)
@@ -130,8 +130,8 @@ static void assert_contains(const char *text, const char *part)
 static void assert_rejected(struct fixture *f, const char *setting_and_file, const char *reason)
 {
     assert_int_equal(try_open(f, f->env), ERR_INVALID_CONFIG);
-    assert_contains(f->message, setting_and_file);
-    assert_contains(f->message, reason);
+    assert_contains(f->error.message, setting_and_file);
+    assert_contains(f->error.message, reason);
 }
 
 static unsigned count_in_log(struct fixture *f, const char *part)
@@ -198,7 +198,7 @@ static void on_connect(void *data, struct env_stream *stream, int status)
 }
 
 /* Connects to `context` for `seconds`, without TLS if `options` is NULL. Returns true if neither side fails,
- * and otherwise copies the server's reason to f->message. */
+ * and otherwise copies the server's reason to f->error.message. */
 static bool connects_for(struct fixture *f, struct tls_context *context, const struct tls_options *options,
                          unsigned seconds)
 {
@@ -206,13 +206,12 @@ static bool connects_for(struct fixture *f, struct tls_context *context, const s
     struct env_listener *listener;
     assert_non_null(context);
     if (options != NULL)
-        assert_int_equal(tls_context_create(f->tls, options, &client.context, f->message, sizeof(f->message)),
-                         0);
+        assert_int_equal(tls_context_create(f->tls, options, &client.context, &f->error), 0);
     assert_int_equal(env_listen(f->env, "host", PORT, &listener, on_accept, &server), 0);
     assert_int_equal(env_connect(f->env, "host", PORT, NS_PER_S, &client.stream, on_connect, &client), 0);
     sim_run_for(f->sim, seconds * NS_PER_S);
     bool is_connected = server.status == 0 && client.status == 0;
-    snprintf(f->message, sizeof(f->message), "%s", tls_stream_failure(server.stream));
+    snprintf(f->error.message, sizeof(f->error.message), "%s", tls_stream_failure(server.stream));
     env_stream_close(server.stream, NULL, NULL);
     env_stream_close(client.stream, NULL, NULL);
     env_listener_close(listener);
@@ -321,7 +320,7 @@ static void test_malformed_secret_stops_start_without_revealing_it(void **state)
     for (unsigned i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         use_secret(f, texts[i]);
         assert_rejected(f, "peer-secret-file: can't use /secret", "64 hexadecimal digits");
-        assert_null(strstr(f->message, "0100"));
+        assert_null(strstr(f->error.message, "0100"));
     }
 }
 
@@ -343,7 +342,7 @@ static void test_key_file_permissions_are_checked(void **state)
     }
     chmod(path, 0602);
     assert_int_equal(try_open(f, env), ERR_INVALID_CONFIG);
-    assert_contains(f->message, "can write to the file");
+    assert_contains(f->error.message, "can write to the file");
     unlink(path);
     env_destroy(env);
 }
@@ -412,7 +411,7 @@ static void test_only_unfinished_handshake_times_out(void **state)
     assert_true(connects_for(f, context, &options, 11));
     assert_true(connects_for(f, context, NULL, 9));
     assert_false(connects_for(f, context, NULL, 11));
-    assert_contains(f->message, "did not finish within 10 s");
+    assert_contains(f->error.message, "did not finish within 10 s");
 }
 
 /* ---- reloads ---- */
@@ -540,7 +539,7 @@ static void test_revoked_certificate_is_rejected_as_client_and_peer(void **state
     sim_run_for(f->sim, CHECK_INTERVAL_S * NS_PER_S);
     assert_false(accepts_client(f, &other));
     assert_false(connects_for(f, keyring_peer_context(f->keyring), &options, 1));
-    assert_contains(f->message, "certificate revoked");
+    assert_contains(f->error.message, "certificate revoked");
     assert_true(accepts_client(f, &f->own));
     assert_int_equal(count_in_log(f, "own certificate is revoked"), 0);
     use_crl(f, &f->ca, &f->own, DAY_MS);

@@ -16,7 +16,7 @@ struct fixture {
     struct metrics metrics;
     struct node_config config;
     struct oauth *oauth;
-    char message[2048];
+    struct error error;
     cjose_jwk_t *old_key, *new_key;
 
     struct env_listener *listener;
@@ -115,7 +115,7 @@ static int tear_down(void **state)
 
 static int open_oauth(struct fixture *f)
 {
-    return oauth_open(f->env, NULL, &f->metrics, &f->config, &f->oauth, f->message, sizeof(f->message));
+    return oauth_open(f->env, NULL, &f->metrics, &f->config, &f->oauth, &f->error);
 }
 
 static void on_checked(struct oauth_check *check, int status)
@@ -234,13 +234,13 @@ static void test_start_fails_with_an_unsafe_or_unreadable_key_source(void **stat
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         strcpy(f->config.security.oauth_jwks_url, cases[i][0]);
         assert_int_equal(open_oauth(f), ERR_INVALID_CONFIG);
-        if (strstr(f->message, cases[i][1]) == NULL || strstr(f->message, "hunter2") != NULL)
-            fail_msg("%s: %s", cases[i][0], f->message);
+        if (strstr(f->error.message, cases[i][1]) == NULL || strstr(f->error.message, "hunter2") != NULL)
+            fail_msg("%s: %s", cases[i][0], f->error.message);
     }
     strcpy(f->config.security.oauth_jwks_url, "https://issuer.test/keys");
     strcpy(f->config.security.oauth_ca_file, "/dev/null");
     assert_int_equal(open_oauth(f), ERR_INVALID_CONFIG);
-    assert_non_null(strstr(f->message, "oauth-ca-file /dev/null"));
+    assert_non_null(strstr(f->error.message, "oauth-ca-file /dev/null"));
 }
 
 int main(void)

@@ -25,9 +25,9 @@ static const char *discover(struct oidc_client *c, const char *issuer, const cha
 static void test_discovery_rejects_another_issuer_and_unprotected_endpoints(void **state)
 {
     struct oidc_client c;
-    char message[256];
+    struct error error;
     (void)state;
-    assert_int_equal(oidc_client_init(&c, &config, message, sizeof(message)), 0);
+    assert_int_equal(oidc_client_init(&c, &config, &error), 0);
     assert_string_equal(c.discovery_url, "https://id.test/.well-known/openid-configuration");
     assert_non_null(discover(&c, "https://other.test/", "https://id.test/t", ""));
     assert_non_null(discover(&c, config.oauth_issuer, "http://id.test/t", ""));

@@ -15,7 +15,7 @@
         name, strlen(name), (const unsigned char *)value, strlen(value)                                      \
     }
 
-static char reason[160];
+static struct error error;
 
 static char *with_quotes(const char *text)
 {
@@ -28,7 +28,7 @@ static char *with_quotes(const char *text)
 static struct filter_policy *compile(const char *text, enum filter_scope scope)
 {
     char *json = with_quotes(text);
-    struct filter_policy *policy = filter_policy_compile(json, strlen(json), scope, reason, sizeof reason);
+    struct filter_policy *policy = filter_policy_compile(json, strlen(json), scope, &error);
     free(json);
     return policy;
 }
@@ -38,7 +38,7 @@ static bool matches(const char *text, enum filter_scope scope, const struct reco
     struct filter_policy *policy = compile(text, scope);
     struct filter_input input = {record, .cost_max = UINT32_MAX};
     if (policy == NULL)
-        fail_msg("%s: %s", text, reason);
+        fail_msg("%s: %s", text, error.message);
     bool result = filter_policy_matches(policy, &input);
     filter_input_close(&input);
     filter_policy_destroy(policy);
@@ -163,8 +163,8 @@ static void test_invalid_policy_is_rejected_with_the_reason(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
-        if (compile(cases[i][0], FILTER_BODY) != NULL || strstr(reason, cases[i][1]) == NULL)
-            fail_msg("%s: %s", cases[i][0], reason);
+        if (compile(cases[i][0], FILTER_BODY) != NULL || strstr(error.message, cases[i][1]) == NULL)
+            fail_msg("%s: %s", cases[i][0], error.message);
     assert_null(compile("{'a': {'b': [1]}}", FILTER_ATTRIBUTES));
 }
 
@@ -196,7 +196,7 @@ static void assert_both(const char *x, const char *policy, const char *condition
     assert_true(asprintf(&text, "{'k':0, 'x' : %s,'k':1}\n", x) > 0);
     char *body = with_quotes(text);
     const struct record record = {.value = (unsigned char *)body, .value_size = strlen(body)};
-    assert_int_equal(selector_compile(condition, &selector, NULL, 0), 0);
+    assert_int_equal(selector_compile(condition, &selector, NULL), 0);
     if (matches(policy, FILTER_BODY, &record) != expected || selector_matches(selector, &record) != expected)
         fail_msg("%s for %.80s", condition, x);
     selector_destroy(selector);

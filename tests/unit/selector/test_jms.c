@@ -32,9 +32,9 @@ static const struct record full = {.key = (const unsigned char *)"g",
 static struct selector *compile(const char *text)
 {
     struct selector *selector;
-    char message[160];
-    if (selector_compile_as(SELECTOR_JMS, text, &selector, message, sizeof message) != 0)
-        fail_msg("%s: %s", text, message);
+    struct error error;
+    if (selector_compile_as(SELECTOR_JMS, text, &selector, &error) != 0)
+        fail_msg("%s: %s", text, error.message);
     return selector;
 }
 
@@ -86,9 +86,7 @@ static void test_invalid_selectors_are_rejected(void **state)
         "n =", "n = 08", "n = 1.5L", "JMSRedelivered", "AMQPriority > 4", "a MATCHES 'b'", "body.a = 1"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         struct selector *selector;
-        char message[160];
-        assert_int_equal(selector_compile_as(SELECTOR_JMS, texts[i], &selector, message, sizeof message),
-                         ERR_INVALID_SELECTOR);
+        assert_int_equal(selector_compile_as(SELECTOR_JMS, texts[i], &selector, NULL), ERR_INVALID_SELECTOR);
     }
 }
 

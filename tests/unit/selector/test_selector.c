@@ -27,9 +27,9 @@ static const struct record sample = {
 static bool matches(const char *text, const struct record *record)
 {
     struct selector *selector;
-    char message[200];
-    if (selector_compile(text, &selector, message, sizeof message) != 0)
-        fail_msg("%s: %s", text, message);
+    struct error error;
+    if (selector_compile(text, &selector, &error) != 0)
+        fail_msg("%s: %s", text, error.message);
     bool result = selector_matches(selector, record);
     selector_destroy(selector);
     return result;
@@ -137,15 +137,15 @@ static void test_selector_invalid_text_reports_position_and_cause(void **state)
         {"((((((((((((((((((((((((((((((((((a", "fewer levels of nesting"},
     };
     struct selector *selector;
-    char message[200], long_text[SELECTOR_TEXT_MAX + 2] = "";
+    struct error error;
+    char long_text[SELECTOR_TEXT_MAX + 2] = "";
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(selector_compile(cases[i][0], &selector, message, sizeof message),
-                         ERR_INVALID_SELECTOR);
-        if (strstr(message, cases[i][1]) == NULL)
-            fail_msg("%s: %s", cases[i][0], message);
+        assert_int_equal(selector_compile(cases[i][0], &selector, &error), ERR_INVALID_SELECTOR);
+        if (strstr(error.message, cases[i][1]) == NULL)
+            fail_msg("%s: %s", cases[i][0], error.message);
     }
     memset(long_text, 'a', SELECTOR_TEXT_MAX + 1);
-    assert_int_equal(selector_compile(long_text, &selector, message, sizeof message), ERR_INVALID_SELECTOR);
+    assert_int_equal(selector_compile(long_text, &selector, &error), ERR_INVALID_SELECTOR);
 }
 
 static void test_selector_large_body_limits_work(void **state)
@@ -213,7 +213,7 @@ static void test_selector_like_agrees_with_its_definition(void **state)
 static uint64_t cost_of(const char *text, struct record_sizes sizes)
 {
     struct selector *selector;
-    assert_int_equal(selector_compile(text, &selector, NULL, 0), 0);
+    assert_int_equal(selector_compile(text, &selector, NULL), 0);
     uint64_t cost = selector_cost(selector, sizes);
     selector_destroy(selector);
     return cost;

@@ -35,10 +35,11 @@ static const struct record sample = {.headers = headers, .header_count = sizeof 
 static bool matches(const char *term, bool is_negated)
 {
     struct selector *selector;
-    char text[256], message[128];
+    char text[256];
+    struct error error;
     snprintf(text, sizeof text, is_negated ? "{'not',%s}." : "%s.", term);
-    if (selector_compile_term(text, strlen(text), &selector, message, sizeof message) != 0)
-        fail_msg("%s: %s", text, message);
+    if (selector_compile_term(text, strlen(text), &selector, &error) != 0)
+        fail_msg("%s: %s", text, error.message);
     bool result = selector_matches(selector, &sample);
     selector_destroy(selector);
     return result;
@@ -90,12 +91,11 @@ static void test_terms_follow_the_types_and_logic_of_jms(void **state)
 static void assert_rejected(const char *text, const char *reason)
 {
     struct selector *selector;
-    char message[128];
-    assert_int_equal(selector_compile_term(text, strlen(text), &selector, message, sizeof message),
-                     ERR_INVALID_SELECTOR);
+    struct error error;
+    assert_int_equal(selector_compile_term(text, strlen(text), &selector, &error), ERR_INVALID_SELECTOR);
     assert_null(selector);
-    if (strstr(message, reason) == NULL)
-        fail_msg("%s: %s", text, message);
+    if (strstr(error.message, reason) == NULL)
+        fail_msg("%s: %s", text, error.message);
 }
 
 static void test_invalid_terms_are_explained(void **state)

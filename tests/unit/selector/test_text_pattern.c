@@ -94,15 +94,14 @@ static void test_filter_is_rejected_if_it_has_only_words(void **state)
     static const char *const words[] = {"lamp",  "\"desk lamp\"", "not found", "black and white", "(key)",
                                         "false", "desk lamp",     "1042",      "order-17",        "'lamp'"};
     static const char *const filters[] = {"", "TRUE", "urgent = TRUE", "body.ok", "urgent AND n > 1"};
-    char message[200];
+    struct error error;
     (void)state;
     for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
-        assert_int_equal(selector_check(words[i], "; advice", message, sizeof(message)),
-                         ERR_INVALID_SELECTOR);
-        assert_non_null(strstr(message, "; advice"));
+        assert_int_equal(selector_check(words[i], "; advice", &error), ERR_INVALID_SELECTOR);
+        assert_non_null(strstr(error.message, "; advice"));
     }
     for (size_t i = 0; i < sizeof(filters) / sizeof(*filters); i++)
-        assert_int_equal(selector_check(filters[i], "", message, sizeof(message)), 0);
+        assert_int_equal(selector_check(filters[i], "", &error), 0);
 }
 
 static void test_filter_is_rejected_if_text_lacks_its_quotes(void **state)
@@ -111,17 +110,17 @@ static void test_filter_is_rejected_if_text_lacks_its_quotes(void **state)
                                        "n > 1 AND NOT region IN ('de', fr)"};
     static const char *const valid[] = {"a = (b)", "a = b - 1",  "a < b", "'x' = a",
                                         "a = key", "a = body.b", "a = -b"};
-    char message[200];
+    struct error error;
     struct selector *stored;
     (void)state;
     for (size_t i = 0; i < sizeof(bare) / sizeof(*bare); i++) {
-        assert_int_equal(selector_check(bare[i], "", message, sizeof(message)), ERR_INVALID_SELECTOR);
-        assert_non_null(strstr(message, "single quotes"));
-        assert_int_equal(selector_compile(bare[i], &stored, message, sizeof(message)), 0);
+        assert_int_equal(selector_check(bare[i], "", &error), ERR_INVALID_SELECTOR);
+        assert_non_null(strstr(error.message, "single quotes"));
+        assert_int_equal(selector_compile(bare[i], &stored, &error), 0);
         selector_destroy(stored);
     }
     for (size_t i = 0; i < sizeof(valid) / sizeof(*valid); i++)
-        assert_int_equal(selector_check(valid[i], "", message, sizeof(message)), 0);
+        assert_int_equal(selector_check(valid[i], "", &error), 0);
 }
 
 int main(void)

@@ -117,12 +117,12 @@ static void start_host(struct local_nodes *cluster, unsigned index)
                                                     .node_stopping = on_core_stopping,
                                                     .fatal = on_host_failed};
     struct local_host *h = &cluster->processes[index];
-    char message[1024] = "";
+    struct error error = {0};
     assert_non_null(cluster->sim);
     h->cluster = cluster;
     if (host_start(local_nodes_env(cluster, index), &cluster->configs[index], &callbacks, h, &h->host,
-                   message, sizeof(message)) != 0)
-        fail_msg("node %u: %s", index + 1, message);
+                   &error) != 0)
+        fail_msg("node %u: %s", index + 1, error.message);
     cluster->nodes[index] = host_first_node(h->host);
 }
 
@@ -169,12 +169,12 @@ void local_nodes_connect_core(const struct local_nodes *cluster, unsigned index,
 
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 {
-    char message[1024] = "";
+    struct error error = {0};
     if (cluster->configs[index].cores > 1 || cluster->processes[index].cluster != NULL)
         start_host(cluster, index);
     else if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index],
-                        message, sizeof(message)) != 0)
-        fail_msg("node %u: %s", index + 1, message);
+                        &error) != 0)
+        fail_msg("node %u: %s", index + 1, error.message);
 }
 
 void local_nodes_disable_relays(struct local_nodes *cluster)

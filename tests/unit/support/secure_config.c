@@ -77,10 +77,10 @@ struct tls_context *secure_client_context(struct env *env)
 {
     struct tls_options options = certificate_tls_options(&alice_certificate, &authority);
     struct tls_context *context = NULL;
-    char message[256];
+    struct error error;
     if (tls == NULL)
         tls = tls_create(env);
-    assert_int_equal(tls_context_create(tls, &options, &context, message, sizeof(message)), 0);
+    assert_int_equal(tls_context_create(tls, &options, &context, &error), 0);
     return context;
 }
 

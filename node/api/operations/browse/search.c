@@ -394,7 +394,7 @@ static const char *open_sources(struct search *s)
 
 static void search_topic(struct api_call *call)
 {
-    char message[256];
+    struct error error;
     const struct topic_meta *topic = api_find_topic(call, ACL_READ);
     if (topic == NULL)
         return;
@@ -414,8 +414,8 @@ static void search_topic(struct api_call *call)
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
     else if (api_integer(call, "partition", 0) >= topic->partition_count)
         api_fail(call, view_missing_error(call->service, ERR_UNKNOWN_PARTITION), NULL);
-    else if (search_check_filter(api_string(call, "filter", ""), message, sizeof(message)) != 0)
-        api_fail(call, ERR_INVALID_SELECTOR, message);
+    else if (search_check_filter(api_string(call, "filter", ""), &error) != 0)
+        api_fail(call, ERR_INVALID_SELECTOR, error_describe(&error));
     else
         start_round(s);
 }

@@ -30,9 +30,9 @@ const char *selection_selector(struct api_call *call)
                *id = api_string(call, "message_id", NULL);
     /* The filter must be valid by itself, or it could close its parentheses and escape the other conditions.
      */
-    char message[SCHEMA_REASON_SIZE];
-    if (search_check_filter(filter, message, sizeof(message)) != 0) {
-        api_fail(call, ERR_INVALID_SELECTOR, message);
+    struct error error;
+    if (search_check_filter(filter, &error) != 0) {
+        api_fail(call, ERR_INVALID_SELECTOR, error_describe(&error));
         return NULL;
     }
     if (reason == NULL && id == NULL)

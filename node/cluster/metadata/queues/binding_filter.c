@@ -1,6 +1,7 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/queue/binding_filter.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -20,6 +21,7 @@ static bool is_text(const struct record_header *h)
 int binding_compile_filter(enum exchange_type source, const struct binding_meta *binding,
                            struct selector **selector, char *message, size_t message_size)
 {
+    struct error error;
     const struct record_header *text = argument(binding, BINDING_FILTER),
                                *origin = argument(binding, BINDING_NO_LOCAL);
     *selector = NULL;
@@ -37,7 +39,8 @@ int binding_compile_filter(enum exchange_type source, const struct binding_meta 
     if (text == NULL)
         return 0;
     char *terminated = memory_checked(strndup((const char *)text->value, text->value_size));
-    int rc = selector_compile_as(BINDING_FILTER_SYNTAX, terminated, selector, message, message_size);
+    int rc = error_to_buffer(selector_compile_as(BINDING_FILTER_SYNTAX, terminated, selector, &error), &error,
+                             message, message_size);
     free(terminated);
     return rc;
 }

@@ -13,6 +13,7 @@
 #include "proto/amqp/header_types.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/queue/exchange_delay.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -522,10 +523,12 @@ static bool matches_headers(const struct binding_meta *b, const struct record *r
 int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
                              size_t message_size)
 {
+    struct error error;
     for (size_t i = 0; i < binding->argument_count; i++) {
         struct word term = value_of(&binding->arguments[i]);
         if (word_is(name_of(&binding->arguments[i]), BINDING_SELECTOR))
-            return selector_compile_term(term.text, term.size, selector, message, message_size);
+            return error_to_buffer(selector_compile_term(term.text, term.size, selector, &error), &error,
+                                   message, message_size);
     }
     *selector = NULL;
     snprintf(message, message_size, "the binding needs this argument");

@@ -131,14 +131,14 @@ static bool read_redrive_policy(struct subscription *s, struct reason reason)
 
 static bool read_filter_policy(struct subscription *s, struct reason reason)
 {
-    char cause[160];
+    struct error error;
     const char *text = s->arguments[SUBSCRIPTION_FILTER];
     if (text == NULL)
         return true;
     enum filter_scope scope =
         has_value(s, SUBSCRIPTION_FILTER_SCOPE, "MessageBody") ? FILTER_BODY : FILTER_ATTRIBUTES;
-    s->filter = filter_policy_compile(text, strlen(text), scope, cause, sizeof cause);
-    return s->filter != NULL || reject(reason, "FilterPolicy: %s", cause);
+    s->filter = filter_policy_compile(text, strlen(text), scope, &error);
+    return s->filter != NULL || reject(reason, "FilterPolicy: %s", error_describe(&error));
 }
 
 struct subscription *subscription_compile(const char *vhost, const struct binding_meta *binding, char *text,

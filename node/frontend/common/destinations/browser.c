@@ -8,6 +8,7 @@
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -250,6 +251,7 @@ static const struct source_type browser_type = {.wake = wake, .settle = settle, 
 
 struct message_source *browser_open(const struct session *session, const struct browser_options *options)
 {
+    struct error error;
     struct browser *b = memory_zalloc(sizeof *b);
     b->session = session;
     b->source = (struct message_source){&browser_type, session->service->env, options->data,
@@ -260,7 +262,8 @@ struct message_source *browser_open(const struct session *session, const struct 
     list_init(&b->page);
     if (options->selector != NULL)
         b->status =
-            selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, b->error, sizeof b->error);
+            error_to_buffer(selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, &error),
+                            &error, b->error, sizeof b->error);
     const char *denial =
         source_admit(&b->source, session, sizeof *b + SCAN_BYTES + selector_memory_bytes(b->selector));
     if (denial != NULL) {

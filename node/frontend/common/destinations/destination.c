@@ -678,13 +678,13 @@ static void on_private_queue_declared(struct destination_op *op, int status)
 static bool take_selector(struct destination_op *op, const char *text)
 {
     struct selector *selector = NULL;
-    char reason[256];
+    struct error error;
     if (text == NULL || text[strspn(text, " \t\r\n")] == '\0')
         return true;
-    int rc = selector_compile_as(SELECTOR_JMS, text, &selector, reason, sizeof reason);
+    int rc = selector_compile_as(SELECTOR_JMS, text, &selector, &error);
     selector_destroy(selector);
     if (rc != 0)
-        fail(op, rc, "invalid selector: %s", reason);
+        fail(op, rc, "invalid selector: %s", error_describe(&error));
     else
         snprintf(op->selector, sizeof op->selector, "%s", text);
     return rc == 0;

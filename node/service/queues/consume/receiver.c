@@ -634,21 +634,20 @@ static const struct source_type receiver_type = {wake_source, begin_drain, settl
 static void set_selector(struct receiver *r, const char *text)
 {
     struct selector *selector = NULL;
-    char message[300];
+    struct error error;
     if (text == NULL || *text == '\0')
         return;
-    int status =
-        r->options.selector_syntax != SELECTOR_FILTER
-            ? selector_compile_as(r->options.selector_syntax, text, &selector, message, sizeof message)
-            : selector_check(text, "", message, sizeof message);
+    int status = r->options.selector_syntax != SELECTOR_FILTER
+                     ? selector_compile_as(r->options.selector_syntax, text, &selector, &error)
+                     : selector_check(text, "", &error);
     if (status == 0 && selector == NULL)
-        status = selector_compile_as(SELECTOR_FILTER, text, &selector, message, sizeof message);
+        status = selector_compile_as(SELECTOR_FILTER, text, &selector, &error);
     r->selector_bytes = SEARCH_BYTES + 3 * strlen(text) + selector_memory_bytes(selector);
     selector_destroy(selector);
     if (status == 0)
         r->owner.selector = memory_strdup(text);
     else
-        end(r, status, "the selector is invalid: %s", message);
+        end(r, status, "the selector is invalid: %s", error_describe(&error));
 }
 
 static void start(struct receiver *r)

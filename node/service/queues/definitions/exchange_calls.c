@@ -42,15 +42,14 @@ static const char *find_difference(const struct exchange_meta *a, const struct e
     return NULL;
 }
 
-static bool check_document(const struct definition_op *op, const struct queue_setting *s, char *reason,
-                           size_t size)
+static bool check_document(const struct definition_op *op, const struct queue_setting *s, struct error *error)
 {
     struct delivery_policy policy;
     if (s->value != NULL && strcmp(s->name, SETTING_DELIVERY_POLICY) == 0)
-        return delivery_policy_parse_default(&policy, s->value, reason, size);
+        return delivery_policy_parse_default(&policy, s->value, error->message, sizeof error->message);
     return s->value == NULL || strcmp(s->name, SETTING_ACCESS_POLICY) != 0 ||
            policy_check_change(op->session, &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, s->value},
-                               reason, size);
+                               error);
 }
 
 static bool is_named(const struct queue_setting *set, size_t count, const char *name)
@@ -64,7 +63,7 @@ static bool is_named(const struct queue_setting *set, size_t count, const char *
 static int check_settings(struct definition_op *op, const struct exchange_meta *former)
 {
     const struct exchange_meta *e = &op->exchange;
-    char reason[384];
+    struct error error;
     struct label_usage usage = {0};
     struct merged_management merged;
     if (e->set_count > QUEUE_SETTINGS_MAX)
@@ -73,14 +72,13 @@ static int check_settings(struct definition_op *op, const struct exchange_meta *
         if (!is_named(e->set, e->set_count, former->set[i].name))
             (void)exchange_setting_check(&usage, former->set[i].name, former->set[i].value, NULL);
     bool is_valid = management_merge(&merged, former != NULL ? &former->management : NULL, &e->management,
-                                     RULES_OF_EXCHANGES, reason, sizeof reason) == 0;
+                                     RULES_OF_EXCHANGES, &error) == 0;
     for (size_t i = 0; is_valid && i < e->set_count; i++) {
-        struct error error;
         if (exchange_setting_check(&usage, e->set[i].name, e->set[i].value, &error) != 0)
             return op_fail(op, error.code, "%s", error_describe(&error));
-        is_valid = check_document(op, &e->set[i], reason, sizeof reason);
+        is_valid = check_document(op, &e->set[i], &error);
     }
-    return is_valid ? 0 : op_fail(op, ERR_INVALID_CONFIG, "%s", reason);
+    return is_valid ? 0 : op_fail(op, ERR_INVALID_CONFIG, "%s", error_describe(&error));
 }
 
 static int create_exchange(struct definition_op *op)

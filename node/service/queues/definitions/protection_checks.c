@@ -27,9 +27,10 @@ static bool restricts_clients(const struct access_policy *policy)
 static int check_policy(struct definition_op *op, const char *text, const struct queue_settings *settings)
 {
     const struct access_policy policy = {ACCESS_POLICY_QUEUE, op->name, text};
-    char reason[256];
-    if (!policy_check_change(op->session, &policy, reason, sizeof(reason)))
-        return op_fail(op, ERR_INVALID_CONFIG, "the Policy of queue '%s' is rejected: %s", op->name, reason);
+    struct error error;
+    if (!policy_check_change(op->session, &policy, &error))
+        return op_fail(op, ERR_INVALID_CONFIG, "the Policy of queue '%s' is rejected: %s", op->name,
+                       error_describe(&error));
     if ((settings->topic != NULL || settings->is_stream) && restricts_clients(&policy))
         return op_fail(op, ERR_INVALID_CONFIG,
                        "a Deny cannot protect queue '%s', whose messages are in a topic; use `flotilla acl`",
@@ -40,15 +41,15 @@ static int check_policy(struct definition_op *op, const char *text, const struct
 int op_check_protection(struct definition_op *op, const struct queue_setting *changes, size_t count,
                         const struct queue_settings *settings)
 {
-    char reason[128];
+    struct error error;
     const char *policy = queue_setting_value(changes, count, SETTING_ACCESS_POLICY);
     const char *sources = queue_setting_value(changes, count, SETTING_REDRIVE_ALLOW);
     const char *encrypted = queue_setting_value(changes, count, SETTING_ENCRYPTION);
     const char *target_name = queue_setting_value(changes, count, "dead-letter-queue");
     const struct queue_meta *target = target_name != NULL ? op_queue(op, target_name) : NULL;
-    if (sources != NULL && !redrive_policy_check(sources, reason, sizeof(reason)))
+    if (sources != NULL && !redrive_policy_check(sources, &error))
         return op_fail(op, ERR_INVALID_CONFIG, "the RedriveAllowPolicy of queue '%s' is invalid: %s",
-                       op->name, reason);
+                       op->name, error_describe(&error));
     if (target != NULL && !redrive_policy_allows(target->settings.redrive_allow_policy, op->name))
         return op_confirm(
             op, op_fail(op, ERR_INVALID_ARGUMENT,

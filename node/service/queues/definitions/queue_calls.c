@@ -44,12 +44,11 @@ static int check_management(struct definition_op *op, const struct queue_meta *q
                             const struct management *change, const struct queue_settings *settings,
                             uint32_t *rules)
 {
-    char reason[256];
+    struct error error;
     struct merged_management merged;
-    int rc = management_merge(&merged, q != NULL ? &q->management : NULL, change, RULES_OF_QUEUES, reason,
-                              sizeof(reason));
+    int rc = management_merge(&merged, q != NULL ? &q->management : NULL, change, RULES_OF_QUEUES, &error);
     *rules = merged.value.rules;
-    const char *fault = rc != 0 ? reason : rules_conflict(*rules, settings);
+    const char *fault = rc != 0 ? error_describe(&error) : rules_conflict(*rules, settings);
     return fault != NULL ? fail_for_queue(op, ERR_INVALID_CONFIG, fault) : 0;
 }
 
@@ -394,9 +393,9 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
 
 static int check_filter(struct definition_op *op, const char *filter)
 {
-    char reason[256];
-    int rc = selector_check(filter, "", reason, sizeof(reason));
-    return rc != 0 ? fail_for_queue(op, rc, reason) : 0;
+    struct error error;
+    int rc = selector_check(filter, "", &error);
+    return rc != 0 ? fail_for_queue(op, rc, error_describe(&error)) : 0;
 }
 
 static int check_attachment(struct definition_op *op, const struct queue_settings *settings)

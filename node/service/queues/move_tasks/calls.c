@@ -9,6 +9,7 @@
 #include "node/session/access.h"
 #include "node/session/author.h"
 #include "proto/error.h"
+#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -206,8 +207,11 @@ static void on_target_found(struct definition_req *lookup, int status)
 
 static int check_selector(const char *text, char *message, size_t size)
 {
+    struct error error;
     struct selector *selector = NULL;
-    int status = text[0] != '\0' ? selector_compile(text, &selector, message, size) : 0;
+    int status = text[0] != '\0'
+                     ? error_to_buffer(selector_compile(text, &selector, &error), &error, message, size)
+                     : 0;
     selector_destroy(selector);
     return status;
 }

@@ -78,14 +78,13 @@ static inline void start(struct machine *m, uint32_t cores)
                                                     .node_started = on_node_started,
                                                     .node_stopping = on_node_stopping,
                                                     .fatal = on_result};
-    char message[1024];
+    struct error error;
     struct env *env = env_of(m);
     m->config.cores = cores;
     m->status = node_must_join(env, &m->config) ? PENDING : 0;
-    if (m->status == PENDING
-            ? node_join_start(env, &m->config, &m->join, on_result, m, message, sizeof message)
-            : host_start(env, &m->config, &callbacks, m, &m->host, message, sizeof message))
-        fail_msg("%s", message);
+    if (m->status == PENDING ? node_join_start(env, &m->config, &m->join, on_result, m, &error)
+                             : host_start(env, &m->config, &callbacks, m, &m->host, &error))
+        fail_msg("%s", error.message);
 }
 
 static inline void crash(struct machine *m)

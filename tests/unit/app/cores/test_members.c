@@ -125,7 +125,7 @@ static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(voi
 {
     struct world *w = *state;
     struct cluster_op op = {0};
-    char message[1024];
+    struct error error;
     found(w, 3, 3);
     sim_loop_freeze(w->at[1].cores[0]->env);
     RUN_UNTIL(w, !cluster_node_alive(cluster_of(w, 2, 0), 1));
@@ -137,9 +137,8 @@ static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(voi
         crash(&w->at[i]);
     sim_disk_wipe(w->at[2].sim);
     sim_disk_wipe(w->at[3].sim);
-    assert_int_equal(repair_command_run(env_of(&w->at[1]), &w->at[1].config, REPAIR_FORCE_RECOVER, message,
-                                        sizeof message),
-                     0);
+    assert_int_equal(
+        repair_command_run(env_of(&w->at[1]), &w->at[1].config, REPAIR_FORCE_RECOVER, NULL, &error), 0);
     sim_host_kill(w->at[1].sim);
     for (unsigned i = 1; i <= 3; i++)
         start(&w->at[i], 3);
@@ -386,7 +385,7 @@ static void test_host_with_too_few_files_for_its_links_stops_or_warns(void **sta
 {
     struct world *w = *state;
     struct machine *m = &w->at[4];
-    char message[1024];
+    struct error error;
     found(w, 3, 6);
     m->config.file_limit = FILE_LIMIT_MIN;
     m->config.join[m->config.join_count++] = (struct address){"n1", PEER_PORT};
@@ -394,9 +393,8 @@ static void test_host_with_too_few_files_for_its_links_stops_or_warns(void **sta
     RUN_UNTIL(w, m->status == ERR_INVALID_CONFIG);
     run_ms(w, 200);
     crash(m);
-    assert_int_equal(config_choose_cores(env_of(m), &m->config, 1, message, sizeof message),
-                     ERR_INVALID_CONFIG);
-    assert_non_null(strstr(message, "needs at least 166 to connect to the cluster's 19 cores"));
+    assert_int_equal(config_choose_cores(env_of(m), &m->config, 1, &error), ERR_INVALID_CONFIG);
+    assert_non_null(strstr(error.message, "needs at least 166 to connect to the cluster's 19 cores"));
 
     m->config.file_limit = 19 * 128 - 1;
     start(m, 1);

@@ -430,18 +430,17 @@ static void decline_encryption(struct archive_config *c)
 /* Starts the stopped node 2 with changed settings, and stops it again. Returns the error's message, or "". */
 static const char *try_start(void (*change)(struct archive_config *c))
 {
-    static char message[1024];
+    static struct error error;
     struct node_config usual = cluster.configs[1];
     change(&cluster.configs[1].archive);
-    if (node_start(local_nodes_env(&cluster, 1), &cluster.configs[1], &cluster.nodes[1], message,
-                   sizeof message) == 0) {
+    if (node_start(local_nodes_env(&cluster, 1), &cluster.configs[1], &cluster.nodes[1], &error) == 0) {
         local_nodes_stop_node(&cluster, 1, false);
-        message[0] = '\0';
+        error.message[0] = '\0';
     }
     cluster.nodes[1] = NULL;
     cluster.configs[1] = usual;
     run(1000);
-    return message;
+    return error.message;
 }
 
 static void add_region(struct archive_config *c)

@@ -119,7 +119,7 @@ static void copy_disks(unsigned count, bool has_archive, enum repair_command com
         if (i >= count)
             assert_int_equal(env_dir_create(env, primary.directory), 0);
         else if (command != REPAIR_NONE)
-            assert_int_equal(repair_command_run(env, &host.configs[i], command, message, sizeof message), 0);
+            assert_int_equal(repair_command_run(env, &host.configs[i], command, NULL, &(struct error){0}), 0);
     }
 }
 
@@ -244,11 +244,11 @@ static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
 
 static void mark(struct local_nodes *c, unsigned node, enum repair_command command)
 {
-    char output[1024];
+    struct error error;
     local_nodes_kill_node(c, node);
     run_ms(c, SETTLE_MS);
     struct env *env = sim_host_restart(c->hosts[node]);
-    assert_int_equal(repair_command_run(env, &c->configs[node], command, output, sizeof output), 0);
+    assert_int_equal(repair_command_run(env, &c->configs[node], command, NULL, &error), 0);
 }
 
 static void repair(struct local_nodes *c, unsigned node, enum repair_command command)

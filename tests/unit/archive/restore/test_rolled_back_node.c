@@ -59,7 +59,7 @@ static void repair_victim(void)
 {
     struct env *env = sim_host_restart(primary.hosts[VICTIM]);
     assert_int_equal(
-        repair_command_run(env, &primary.configs[VICTIM], REPAIR_ACCEPT_COPY, message, sizeof message), 0);
+        repair_command_run(env, &primary.configs[VICTIM], REPAIR_ACCEPT_COPY, NULL, &(struct error){0}), 0);
 }
 
 /* ---- the peers ---- */

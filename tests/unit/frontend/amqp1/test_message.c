@@ -276,7 +276,7 @@ static void assert_selected(const struct record *record, const char *shown, cons
 {
     struct selector *selector;
     assert_has(exported(record), shown);
-    assert_int_equal(selector_compile_as(SELECTOR_JMS, text, &selector, (char[160]){0}, 160), 0);
+    assert_int_equal(selector_compile_as(SELECTOR_JMS, text, &selector, NULL), 0);
     if (!selector_matches(selector, record))
         fail_msg("%s", text);
     selector_destroy(selector);

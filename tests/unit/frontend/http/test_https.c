@@ -74,7 +74,7 @@ static struct http_request send_request(struct env *env, const struct keyring *k
     struct exchange e = {0};
     struct http *http;
     struct tls *tls = tls_create(env);
-    char message[256];
+    struct error error;
     const struct http_options options = {.env = env,
                                          .host = "127.0.0.1",
                                          .handler = handle_request,
@@ -83,7 +83,7 @@ static struct http_request send_request(struct env *env, const struct keyring *k
                                          .security = LISTENER_TLS,
                                          .keyring = keyring};
     assert_int_equal(http_start(&options, &http), 0);
-    assert_int_equal(tls_context_create(tls, client, &e.context, message, sizeof(message)), 0);
+    assert_int_equal(tls_context_create(tls, client, &e.context, &error), 0);
     assert_int_equal(
         env_connect(env, "127.0.0.1", http_port(http), 60 * NS_PER_S, &e.stream, on_connected, &e), 0);
     RUN_UNTIL(env, e.is_handled);
@@ -117,7 +117,7 @@ static void test_handler_gets_same_name_as_other_listeners(void **state)
     struct security_config *security = &config.security;
     struct metrics metrics;
     struct keyring *keyring;
-    char message[2048];
+    struct error error;
     (void)state;
     certificate_create_authority(&ca, "ca");
     certificate_create(&server, &ca, &(struct certificate_options){0});
@@ -131,7 +131,7 @@ static void test_handler_gets_same_name_as_other_listeners(void **state)
     write_temporary(env, security->tls_cert_file, server.pem);
     write_temporary(env, security->tls_key_file, server.key_pem);
     write_temporary(env, security->tls_client_ca_file, ca.pem);
-    assert_int_equal(keyring_open(env, NULL, &metrics, &config, &keyring, message, sizeof(message)), 0);
+    assert_int_equal(keyring_open(env, NULL, &metrics, &config, &keyring, &error), 0);
     unlink(security->tls_cert_file);
     unlink(security->tls_key_file);
     unlink(security->tls_client_ca_file);

@@ -65,12 +65,12 @@ static void test_statement_is_enforced_or_rejected(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct access_policy policy = {ACCESS_POLICY_QUEUE, "q", policy_with(cases[i][0])};
-        char result[256] = "";
-        if (access_policy_check(&policy, result, sizeof(result)))
+        struct error error = {0};
+        if (access_policy_check(&policy, &error))
             for (size_t k = 0; k < 4; k++)
-                result[k] = access_policy_denied(&policy, &callers[k]) & 1u << ACL_WRITE ? '0' : '1';
-        if (strstr(result, cases[i][1]) == NULL)
-            fail_msg("%s: %s", cases[i][0], result);
+                error.message[k] = access_policy_denied(&policy, &callers[k]) & 1u << ACL_WRITE ? '0' : '1';
+        if (strstr(error.message, cases[i][1]) == NULL)
+            fail_msg("%s: %s", cases[i][0], error.message);
     }
 }
 
