@@ -69,7 +69,7 @@ static int run_help(int argc, char **argv)
     int words = 0;
     const struct cli_command *command = spelling_find_command(argc, argv, &words);
     if (command != NULL) {
-        return command->run(command, 2, arguments);
+        return cli_run(command, 2, arguments);
     }
     if (argc == 1 && strcmp(argv[0], "connecting") == 0) {
         fputs(cli_connection_help, stdout);
@@ -98,7 +98,7 @@ static int run(int argc, char **argv)
     int words = 0;
     const struct cli_command *command = spelling_find_command(argc - 1, argv + 1, &words);
     if (command != NULL) {
-        return command->run(command, argc - words, argv + words);
+        return cli_run(command, argc - words, argv + words);
     }
     bool asks_for_help = is_help(argv[argc - 1]);
     if (print_group_of(argc - (asks_for_help ? 2 : 1), argv + 1)) {

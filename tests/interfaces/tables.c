@@ -151,7 +151,7 @@ int __wrap_cli_parse(const struct cli_command *command, const struct cli_option 
     printf("%s needs %d of the arguments \"%s\"\n", command->name, min_rest, command->arguments);
     for (size_t i = 0; i < count; i++)
         print_option(command->name, &options[i]);
-    return CLI_OK;
+    return CLI_DONE;
 }
 
 static void print_commands(void)

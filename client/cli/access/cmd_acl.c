@@ -25,9 +25,10 @@ static void print_change(const struct cli_session *s, const char *verb, json_t *
 static int create_rules(const struct cli_command *self, struct cli_session *s, const struct acl_options *o)
 {
     int status = cli_open(self, s);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *rules = json_array(), *result;
     bool is_text = true;
     for (size_t i = 0; i < o->count; i++) {
@@ -39,15 +40,16 @@ static int create_rules(const struct cli_command *self, struct cli_session *s, c
         report_unknown_user(s, o->user);
     }
     status = cli_end(self, s, rc);
-    if (status < 0) {
+    if (status == CLI_OK) {
         print_change(s, "added", result, "rules");
     }
-    if (status < 0 && o->consumer && o->topics.count > 0 && o->queues.count == 0 && o->groups.count == 0) {
+    if (status == CLI_OK && o->consumer && o->topics.count > 0 && o->queues.count == 0 &&
+        o->groups.count == 0) {
         cli_hint("To consume in a group, the user also needs a grant with --group.");
     }
     json_decref(rules);
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 static int grant(const struct cli_command *self, int argc, char **argv)
@@ -69,7 +71,7 @@ static int grant(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = acl_options_expand(self, &o, &s, ACL_TO_CREATE, ACL_ALLOW) ? create_rules(self, &s, &o)
                                                                             : CLI_USAGE;
     }
@@ -88,7 +90,7 @@ static int deny(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = acl_options_expand(self, &o, &s, ACL_TO_CREATE, ACL_DENY) ? create_rules(self, &s, &o)
                                                                            : CLI_USAGE;
     }
@@ -138,9 +140,10 @@ static int revoke_rules(const struct cli_command *self, struct cli_session *s, s
                         enum acl_permission permission, bool dry_run)
 {
     int status = cli_open(self, s);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     /* The search comes first because a deletion that is retried after a lost response also finds nothing. */
     json_t *found, *deleted = NULL;
     int rc = find_rules(s, o, &found);
@@ -149,21 +152,21 @@ static int revoke_rules(const struct cli_command *self, struct cli_session *s, s
         rc = delete_rules(s, o, &deleted);
     }
     status = cli_end(self, s, rc);
-    if (status < 0 && !is_found) {
+    if (status == CLI_OK && !is_found) {
         cli_error(
             self,
             "no %s rule matches. Names must be given as `flotilla acl list` shows them: with --prefix for a "
             "prefixed rule, and with --deny for a deny rule",
             permission == ACL_DENY ? "deny" : "allow");
         status = CLI_FAILED;
-    } else if (status < 0 && dry_run) {
+    } else if (status == CLI_OK && dry_run) {
         print_change(s, "would remove", found, "items");
-    } else if (status < 0 || cli_member_integer(deleted, "total") > 0) {
+    } else if (status == CLI_OK || cli_member_integer(deleted, "total") > 0) {
         print_change(s, "removed", deleted, "rules");
     }
     json_decref(found);
     json_decref(deleted);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 static int revoke_command(const struct cli_command *self, int argc, char **argv)
@@ -183,10 +186,10 @@ static int revoke_command(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     enum acl_permission permission = denials ? ACL_DENY : ACL_ALLOW;
-    if (status < 0 && s.rest_count == 0 && !acl_options_have_resource(&o)) {
+    if (status == CLI_OK && s.rest_count == 0 && !acl_options_have_resource(&o)) {
         cli_error(self, "name a user or a resource whose rules are to be removed");
         status = CLI_USAGE;
-    } else if (status < 0) {
+    } else if (status == CLI_OK) {
         status = acl_options_expand(self, &o, &s, ACL_TO_SELECT, permission)
                      ? revoke_rules(self, &s, &o, permission, dry_run)
                      : CLI_USAGE;
@@ -199,9 +202,10 @@ static int list_rules(const struct cli_command *self, struct cli_session *s, str
 {
     bool is_valid = acl_options_expand(self, o, s, ACL_TO_SELECT, ACL_PERMISSION_ANY);
     int status = is_valid ? cli_open(self, s) : CLI_USAGE;
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     /* The rules that apply to a resource include those for its prefixes and for all names. */
     for (size_t i = 0; i < o->count; i++) {
         if (o->rules[i].pattern == ACL_LITERAL) {
@@ -210,11 +214,11 @@ static int list_rules(const struct cli_command *self, struct cli_session *s, str
     }
     json_t *found;
     status = cli_end(self, s, find_rules(s, o, &found));
-    if (status < 0) {
+    if (status == CLI_OK) {
         s->target.json ? cli_print_json(json_incref(found)) : report_rules(cli_member(found, "items"), 0);
     }
     json_decref(found);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 static int list(const struct cli_command *self, int argc, char **argv)
@@ -228,7 +232,7 @@ static int list(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = list_rules(self, &s, &o);
     }
     acl_options_close(&o);
@@ -267,15 +271,15 @@ static int delegate(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0 &&
+    if (status == CLI_OK &&
         ((prefix == NULL) == (o.vhost == NULL) || (prefix != NULL ? prefix : o.vhost)[0] == 0)) {
         cli_error(self, "give either --prefix or --vhost, with a name");
         status = CLI_USAGE;
-    } else if (status < 0 && o.vhost != NULL) {
+    } else if (status == CLI_OK && o.vhost != NULL) {
         acl_vhost_prefix(o.vhost, vhost);
         prefix = vhost;
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = !acl_options_expand_delegation(self, &o, &s, prefix) ? CLI_USAGE
                  : withdraws                                          ? withdraw(self, &s, &o)
                                                                       : create_rules(self, &s, &o);

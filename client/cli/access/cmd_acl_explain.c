@@ -175,12 +175,13 @@ static int explain_requests(const struct cli_command *self, struct cli_session *
 {
     bool is_valid = acl_options_expand(self, o, s, ACL_TO_EXPLAIN, ACL_ALLOW) && check_options(self, o);
     int status = is_valid ? cli_open(self, s) : CLI_USAGE;
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct check *checks = memory_zalloc(o->count * sizeof(*checks));
     status = cli_end(self, s, run_checks(s, o, checks));
-    if (status < 0) {
+    if (status == CLI_OK) {
         bool allowed = true;
         for (size_t i = 0; i < o->count; i++) {
             allowed &= cli_member_is_true(checks[i].result, "allowed");
@@ -209,7 +210,7 @@ static int explain(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = explain_requests(self, &s, &o);
     }
     acl_options_close(&o);

@@ -66,15 +66,15 @@ static int end_change(const struct cli_command *self, struct cli_session *s, int
 {
     int status = cli_end(self, s, rc);
     json_t *items = json_pack("[O*]", quota);
-    if (status < 0 && s->target.json) {
+    if (status == CLI_OK && s->target.json) {
         cli_print_json(json_incref(result));
-    } else if (status < 0) {
+    } else if (status == CLI_OK) {
         printf("%s quota\n", verb);
         cli_print_table(items, quota_columns);
     }
     json_decref(items);
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 static int set(const struct cli_command *self, int argc, char **argv)
@@ -93,9 +93,10 @@ static int set(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (limits[PRODUCE] == KEEP && limits[FETCH] == KEEP && limits[STORAGE] == KEEP) {
         cli_error(self, "nothing to set: give --produce, --fetch or --storage");
         return CLI_USAGE;
@@ -105,9 +106,10 @@ static int set(const struct cli_command *self, int argc, char **argv)
         return CLI_USAGE;
     }
     status = check_entity(self, &s, &entity) ? cli_open(self, &s) : CLI_USAGE;
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *result;
     int rc = access_change(&s, "alterQuota", quota_of(&s, &entity, limits), &result);
     if (rc == 0 && s.rest_count > 0) {
@@ -123,7 +125,11 @@ static int list_quotas(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    return status >= 0 ? status : cli_finish_operation(self, &s, &list, json_object());
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return cli_finish_operation(self, &s, &list, json_object());
 }
 
 /* Removes the selected limits, or all if none is selected. The search comes first, because a removal also
@@ -177,10 +183,14 @@ static int delete_quota(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = check_entity(self, &s, &entity) ? cli_open(self, &s) : CLI_USAGE;
     }
-    return status >= 0 ? status : remove_limits(self, &s, &entity, selected);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return remove_limits(self, &s, &entity, selected);
 }
 
 static int assign(const struct cli_command *self, int argc, char **argv)
@@ -196,13 +206,17 @@ static int assign(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && ((topic == NULL) == (queue == NULL) || has_no_owner == (s.rest_count > 0))) {
+    if (status == CLI_OK && ((topic == NULL) == (queue == NULL) || has_no_owner == (s.rest_count > 0))) {
         cli_error(self, "give a user or --no-owner, and either --topic or --queue");
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0) {
+    if (status == CLI_OK) {
+        status = cli_open(self, &s);
+    }
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *result;
     int rc = access_change(
         &s, "assignOwner",
@@ -212,13 +226,13 @@ static int assign(const struct cli_command *self, int argc, char **argv)
         report_unknown_user(&s, s.rest[0]);
     }
     status = cli_end(self, &s, rc);
-    if (status < 0 && s.target.json) {
+    if (status == CLI_OK && s.target.json) {
         cli_print_json(json_incref(result));
-    } else if (status < 0) {
+    } else if (status == CLI_OK) {
         printf("changed the owner of %s\n", topic != NULL ? topic : queue);
     }
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 const struct cli_command quota_commands[] = {

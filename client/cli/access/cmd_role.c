@@ -41,18 +41,18 @@ static int delete_role(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
     json_t *result = NULL;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = deletion_open(self, &s, &d);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         int rc = access_change(&s, "deleteRole", json_pack("{ss}", "role", s.rest[0]), &result);
         status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         s.target.json ? cli_print_json(json_incref(result)) : cli_line(stdout, "deleted role %s", s.rest[0]);
     }
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 const struct cli_command role_commands[] = {

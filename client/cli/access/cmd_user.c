@@ -172,18 +172,18 @@ static int delete_user(const struct cli_command *self, int argc, char **argv)
     json_t *result = NULL;
     char principal[ACL_PRINCIPAL_SIZE];
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = acl_principal(self, s.rest[0], principal) ? deletion_open(self, &s, &d) : CLI_USAGE;
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         int rc = delete_with_rules(&s, principal, with_acls, &result);
         status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         s.target.json ? cli_print_json(json_incref(result)) : print_deletion(&s, result);
     }
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 const struct cli_command user_commands[] = {

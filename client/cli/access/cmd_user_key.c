@@ -32,22 +32,23 @@ static int create_key(const struct cli_command *self, int argc, char **argv)
         return CLI_FAILED;
     }
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *result,
         *key = json_pack("{ss ss ss}", "user", s.rest[0], "access_key_id", id, "secret_access_key", secret);
     status = cli_end(self, &s, access_change(&s, "createAccessKey", json_incref(key), &result));
-    if (status < 0 && s.target.json) {
+    if (status == CLI_OK && s.target.json) {
         json_object_update(key, result); /* No node returns a secret. */
         cli_print_json(json_incref(key));
-    } else if (status < 0) {
+    } else if (status == CLI_OK) {
         cli_line(stderr, "created an access key for %s; the secret is shown only once", s.rest[0]);
         printf("export AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n", id, secret);
     }
     json_decref(key);
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 /* ---- list ---- */
@@ -69,7 +70,11 @@ static int list_keys(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    return status >= 0 ? status : cli_finish_operation(self, &s, &list, json_object());
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return cli_finish_operation(self, &s, &list, json_object());
 }
 
 /* ---- delete ---- */
@@ -80,15 +85,16 @@ static int delete_key(const struct cli_command *self, int argc, char **argv)
     struct deletion d = {.kind = "access_key_id", .missing = FLOTILLA_ERR_NOT_FOUND};
     struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 2, &s.rest_count, 2);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = deletion_confirm(self, &s.target, d.yes, "access key %s of user %s", s.rest[1], s.rest[0]);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = cli_open(self, &s);
     }
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *result;
     int rc = access_change(&s, "deleteAccessKey",
                            json_pack("{ss ss}", "user", s.rest[0], "access_key_id", s.rest[1]), &result);

@@ -10,8 +10,8 @@
 
 /* ---- create and password ---- */
 
-/* Sends the salted password, so that no node receives the password itself. Returns -1 if it was stored, or an
- * exit status. */
+/* Sends the salted password, so that no node receives the password itself. Returns CLI_OK if it was stored,
+ * or an exit status. */
 static int store_password(const struct cli_command *self, struct cli_session *s, const struct new_password *p,
                           bool is_new, bool if_not_exists, json_t **result)
 {
@@ -22,7 +22,7 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
     } else {
         cli_error(self, "cannot generate a random salt");
     }
-    if (status >= 0) {
+    if (status != CLI_OK) {
         json_decref(credentials);
         new_password_discard_file(p);
         return status;
@@ -36,7 +36,7 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
         cli_end(self, s, 0);
         s->target.json ? cli_print_json(json_object())
                        : cli_line(stdout, "user %s already exists", s->rest[0]);
-        return CLI_OK;
+        return CLI_DONE;
     }
     if (rc == FLOTILLA_ERR_NOT_FOUND) {
         snprintf(CLI_ERROR(*s), "there is no user \"%s\"; create it with `flotilla user create`", s->rest[0]);
@@ -87,18 +87,18 @@ static int set_password(const struct cli_command *self, int argc, char **argv)
     size_t skipped = is_new ? 0 : 1; /* Only `user create` has the first option. */
     int status = cli_parse(self, options + skipped, CLI_COUNT(options) - skipped, argc, argv, &s.rest, 1,
                            &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = new_password_obtain(self, &p);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = store_password(self, &s, &p, is_new, if_not_exists, &result);
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         print_stored(&s, &p, is_new, result);
     }
     json_decref(result);
     new_password_close(&p);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 /* ---- verifier ---- */
@@ -152,21 +152,21 @@ static int verifier(const struct cli_command *self, int argc, char **argv)
     char **rest;
     int count;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
-    if (status < 0 && !fits_in_file(rest[0])) {
+    if (status == CLI_OK && !fits_in_file(rest[0])) {
         cli_error(self,
                   "a name in initial-users-file has 1 to %d bytes and no spaces, and does not begin with "
                   "User: or #",
                   USER_NAME_MAX);
         status = CLI_USAGE;
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = new_password_obtain(self, &p);
     }
-    if (status < 0 && password_length(p.text) < (size_t)minimum) {
+    if (status == CLI_OK && password_length(p.text) < (size_t)minimum) {
         cli_error(self, PASSWORD_TOO_SHORT_FORMAT, (unsigned)minimum);
         status = CLI_FAILED;
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = print_verifiers(self, rest[0], &p);
     }
     new_password_close(&p);

@@ -116,7 +116,7 @@ int new_password_obtain(const struct cli_command *command, struct new_password *
         cli_error(command, "a password has 1 to %d bytes", SCRAM_PASSWORD_MAX);
         return CLI_FAILED;
     }
-    return -1;
+    return CLI_OK;
 }
 
 bool new_password_salt(const struct new_password *p, enum scram_mechanism mechanism,

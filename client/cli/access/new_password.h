@@ -32,8 +32,8 @@ struct new_password {
 /* clang-format on */
 
 /* Reads, prompts for or generates the password. A generated password is on disk before this returns,
- * so that it cannot take effect and then be lost. Returns -1 to continue, or an exit status after printing an
- * error. The caller calls new_password_close in either case. */
+ * so that it cannot take effect and then be lost. Returns CLI_OK to continue, or an exit status after
+ * printing an error. The caller calls new_password_close in either case. */
 int new_password_obtain(const struct cli_command *command, struct new_password *p);
 /* Salts the password with a random salt, and stores that and the keys in `verifier`. Returns false if no
  * random bytes are available. The caller erases `salted`. */

@@ -43,16 +43,18 @@ static int export_all(const struct cli_command *self, int argc, char **argv)
          0, 0},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     json_t *result;
     status = cli_end(
         self, &s,
         cli_call(&s, "exportDefinitions",
                  json_pack("{sb sb sb}", "json", s.target.json, "users", has_users, "rabbitmq", for_rabbitmq),
                  &result));
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     print_warnings(result, NULL);
     s.target.json |= for_rabbitmq;
     if (s.target.json)
@@ -176,7 +178,7 @@ static int reject_file(const struct run *r)
     return CLI_FAILED;
 }
 
-/* Reads and checks the file. Returns -1 to continue, or an exit status. */
+/* Reads and checks the file. Returns a status. */
 static int load(struct run *r, const char *path)
 {
     bool is_stdin = strcmp(path, "-") == 0;
@@ -192,7 +194,7 @@ static int load(struct run *r, const char *path)
         fclose(in);
     json_object_set_new(r->arguments, "prune", json_boolean(r->prunes));
     json_object_set_new(r->arguments, "optional_access", json_boolean(r->has_optional_access));
-    return r->arguments == NULL ? reject_file(r) : -1;
+    return r->arguments == NULL ? reject_file(r) : CLI_OK;
 }
 
 static int call(struct run *r, const char *operation, json_t **result)
@@ -204,7 +206,7 @@ static int call(struct run *r, const char *operation, json_t **result)
     return rc;
 }
 
-/* Returns -1 if the plan's deletions may be executed, or an exit status. */
+/* Returns CLI_OK if the plan's deletions may be executed, or an exit status. */
 static int confirm_deletions(struct run *r)
 {
     size_t count = (size_t)cli_member_integer(r->plan, "delete"), with_contents = 0;
@@ -217,7 +219,7 @@ static int confirm_deletions(struct run *r)
                      cli_member_text(step, "contents"));
     }
     if (r->dry_run || count == 0)
-        return -1;
+        return CLI_OK;
     if (with_contents == 0)
         return deletion_confirm(r->command, &r->s.target, r->yes, "%zu definition%s", count, plural(count));
     cli_error(r->command, "pruning would delete data; add these topics and queues to the file, or pass "
@@ -225,8 +227,8 @@ static int confirm_deletions(struct run *r)
     return CLI_FAILED;
 }
 
-/* Returns -1 if the plan may remove the messages that its changes of queues and policies would, or an exit
- * status. */
+/* Returns CLI_OK if the plan may remove the messages that its changes of queues and policies would, or an
+ * exit status. */
 static int confirm_removals(struct run *r)
 {
     json_t *changes = json_array(), *step, *c;
@@ -248,7 +250,7 @@ static int confirm_removals(struct run *r)
                                         cli_member(step, "kind"), "vhost", cli_member(step, "vhost"), "name",
                                         cli_member(step, "name"), "settings", settings));
     }
-    return removals_warn(&r->s, changes) && !r->dry_run ? removals_ask(r->command, r->yes) : -1;
+    return removals_warn(&r->s, changes) && !r->dry_run ? removals_ask(r->command, r->yes) : CLI_OK;
 }
 
 /* Executes the rest of the plan, which `latest` describes, in calls of a few seconds. Returns 0 or a library
@@ -369,21 +371,24 @@ static int run_plan(struct run *r)
         rc = make_plan(r);
     if (rc != 0 || r->mistakes.count > 0) {
         int status = cli_end(r->command, &r->s, rc);
-        return status >= 0 ? status : reject_file(r);
+        return status != CLI_OK ? status : reject_file(r);
     }
     if (!r->s.target.json)
         print_steps(r->plan);
     int rejection = confirm_deletions(r);
-    if (rejection < 0)
+    if (rejection == CLI_OK)
         rejection = confirm_removals(r);
-    int status = cli_end(r->command, &r->s, r->dry_run || rejection >= 0 ? 0 : execute(r));
+    int status = cli_end(r->command, &r->s, r->dry_run || rejection != CLI_OK ? 0 : execute(r));
     if (r->s.target.json)
         print_json(r);
-    else if (status < 0 && rejection < 0)
+    else if (status == CLI_OK && rejection == CLI_OK)
         print_summary(r);
-    if (status >= 0)
+    if (status != CLI_OK)
         report_stop(r);
-    return status >= 0 ? status : rejection >= 0 ? rejection : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+
+    return rejection;
 }
 
 int apply_text(const struct cli_command *command, const struct cli_session *s, const char *name, char *text,
@@ -429,18 +434,18 @@ static int apply(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(r.s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &r.s.rest, 0, &r.s.rest_count, 0);
-    if (status < 0 && files.count != 1) {
+    if (status == CLI_OK && files.count != 1) {
         cli_error(self, "name one file with -f FILE; `flotilla export` prints one to start from");
         status = CLI_USAGE;
-    } else if (status < 0 && r.deletes_data && !r.prunes) {
+    } else if (status == CLI_OK && r.deletes_data && !r.prunes) {
         cli_error(self, "--delete-data applies only with --prune");
         status = CLI_USAGE;
     }
-    if (status < 0)
+    if (status == CLI_OK)
         status = load(&r, files.items[0]);
-    if (status < 0)
+    if (status == CLI_OK)
         status = cli_open(self, &r.s);
-    if (status < 0)
+    if (status == CLI_OK)
         status = run_plan(&r);
     json_decref(r.arguments);
     json_decref(r.plan);

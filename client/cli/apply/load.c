@@ -44,7 +44,7 @@ static const char *find_file(void *data, const char *path, const char **format)
         abort();
     struct schema_file f = {.path = path[0] == '/' ? path : relative, .format = *format};
     file = NULL;
-    if (schema_file_read(l->mistakes->context, &f) < 0 && strlen(f.schema.text) == f.schema.size)
+    if (schema_file_read(l->mistakes->context, &f) == CLI_OK && strlen(f.schema.text) == f.schema.size)
         file =
             json_pack("{ss ss ss}", "path", path, "text", f.schema.text, "format", *format = f.schema.format);
     json_array_append_new(l->files, file);

@@ -50,18 +50,20 @@ static void print_window(const json_t *result)
                       time_of(to, gap, "to_ms"), time_between(length, gap, "from_ms", "to_ms"));
 }
 
-/* Ends the session, and prints the result of a successful call. Returns -1, or an exit status after a
+/* Ends the session, and prints the result of a successful call. Returns CLI_OK, or an exit status after a
  * failure. */
 static int end_and_print(const struct cli_command *self, struct cli_session *s, int status, json_t *result,
                          void (*print)(const json_t *result))
 {
-    if ((status = cli_end(self, s, status)) >= 0)
+    status = cli_end(self, s, status);
+    if (status != CLI_OK)
         return status;
+
     if (s->target.json)
         cli_print_json(json_incref(result));
     else
         print(result);
-    return -1;
+    return CLI_OK;
 }
 
 /* ---- the history ---- */
@@ -95,8 +97,9 @@ static int shorten(const struct cli_command *self, int argc, char **argv)
     json_t *backup;
     const struct cli_option options[] = {YES_OPTION(yes), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if ((status = cli_call(&s, "getBackup", json_object(), &backup)) != 0)
         return cli_end(self, &s, status);
     json_t *settings = json_incref(json_object_get(backup, "shorter_settings"));
@@ -111,7 +114,7 @@ static int shorten(const struct cli_command *self, int argc, char **argv)
                              duration_of(window, settings, "window_ms"),
                              duration_of(offsets, settings, "offsets_retention_ms"));
     }
-    if (status < 0)
+    if (status == CLI_OK)
         return cli_finish_operation(self, &s, &operation, settings);
     json_decref(settings);
     (void)cli_end(self, &s, 0);
@@ -188,10 +191,12 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
     const struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     json_t *result;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     status = cli_call(&s, "getBackup", json_object(), &result);
-    if ((status = end_and_print(self, &s, status, result, print_status)) < 0)
+    status = end_and_print(self, &s, status, result, print_status);
+    if (status == CLI_OK)
         status = has_state(result, "current") ? CLI_OK : CLI_UNHEALTHY;
     json_decref(result);
     return status;
@@ -242,12 +247,15 @@ static int list(const struct cli_command *self, int argc, char **argv)
         {"count", 'n', CLI_NUMBER, &count, "N", "number of restore points to list", 1, 100},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && at != NULL && !position_parse_time(at, &at_ms)) {
+    if (status == CLI_OK && at != NULL && !position_parse_time(at, &at_ms)) {
         cli_error(self, "--at takes " POSITION_TIME_HELP " or a time ago (-5m), not \"%s\"", at);
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
+
     char url[ARCHIVE_URL_SIZE];
     json_t *result;
     status =
@@ -255,8 +263,7 @@ static int list(const struct cli_command *self, int argc, char **argv)
                  json_pack("{ss* so* sI}", "url", archive_url_of(url, s.rest_count > 0 ? s.rest[0] : NULL),
                            "at_ms", at != NULL ? json_integer(at_ms) : NULL, "limit", (json_int_t)count),
                  &result);
-    if ((status = end_and_print(self, &s, status, result, print_restore_points)) < 0)
-        status = CLI_OK;
+    status = end_and_print(self, &s, status, result, print_restore_points);
     /* This proves no damage, because the cut may just have left the window. */
     if (has(result, "failure"))
         cli_error(self, "the list is incomplete: %s; `flotilla backup verify` checks for damage",
@@ -358,12 +365,15 @@ static int verify(const struct cli_command *self, int argc, char **argv)
         {"cancel", 0, CLI_FLAG, &cancels, NULL, "stop the running verification, as Ctrl-C does", 0, 0},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && cancels + shows + (s.rest_count > 0 || no_wait) > 1) {
+    if (status == CLI_OK && cancels + shows + (s.rest_count > 0 || no_wait) > 1) {
         cli_error(self, "--latest and --cancel exclude each other, a URL and --no-wait");
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
+
     char url[ARCHIVE_URL_SIZE];
     json_t *job,
         *arguments = json_pack("{ss* so*}", "url", archive_url_of(url, s.rest_count > 0 ? s.rest[0] : NULL),
@@ -373,7 +383,8 @@ static int verify(const struct cli_command *self, int argc, char **argv)
     status = cli_call(&s, shows ? "getVerification" : "startVerification", arguments, &job);
     if (status == 0 && !no_wait && !shows)
         status = await_verification(&s, &job);
-    if ((status = end_and_print(self, &s, status, job, print_verification)) < 0)
+    status = end_and_print(self, &s, status, job, print_verification);
+    if (status == CLI_OK)
         status = exit_status_of(job);
     json_decref(job);
     return status;
@@ -391,8 +402,9 @@ static int restart(const struct cli_command *self, int argc, char **argv)
                                           0},
                                          CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     return cli_finish_operation(self, &s, &operation, json_pack("{sb}", "accept_data_loss", accepts));
 }
 
@@ -412,9 +424,13 @@ static int take_over(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
-    if (rc >= 0 || (rc = deletion_confirm_notice(self, yes || s.target.json, notice)) >= 0 ||
-        (rc = cli_open(self, &s)) >= 0)
+    if (rc == CLI_OK)
+        rc = deletion_confirm_notice(self, yes || s.target.json, notice);
+    if (rc == CLI_OK)
+        rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
+
     return cli_finish_operation(self, &s, &operation, json_object());
 }
 

@@ -275,15 +275,18 @@ static int conclude(const struct cli_command *self, struct cli_session *s, int e
                     void (*print)(const json_t *status), const char *failure)
 {
     int rc = cli_end(self, s, error);
-    if (rc < 0 && s->target.json)
+    if (rc == CLI_OK && s->target.json)
         cli_print_json(json_incref(status));
-    else if (rc < 0 && failure == NULL)
+    else if (rc == CLI_OK && failure == NULL)
         print(status);
-    if (rc < 0 && failure != NULL)
+    if (rc == CLI_OK && failure != NULL)
         cli_error(self, "%s", failure);
     int failure_status = is_in(status, "failed") ? CLI_DATA_LOSS : CLI_FAILED;
     json_decref(status);
-    return rc >= 0 ? rc : failure != NULL ? failure_status : CLI_OK;
+    if (rc != CLI_OK)
+        return rc;
+
+    return failure != NULL ? failure_status : CLI_OK;
 }
 
 /* Follows a restore or a promotion to its end, unless `error` is set. */
@@ -323,13 +326,16 @@ static int call_start(struct cli_session *s, const char *operation, json_t *argu
 
 /* Shows the result of a dry run, which may be NULL, and frees it. If the command `may_lose` records, it
  * always announces the jump of offsets. On a terminal, it asks for a missing choice or for a confirmation.
- * Without one, the cluster rejects a missing choice. Returns -1 to continue, or an exit status after ending
- * the session. */
+ * Without one, the cluster rejects a missing choice. Returns CLI_OK to continue, or another status after
+ * ending the session. */
 static int review(const struct cli_command *self, struct cli_session *s, int error, json_t *status,
                   struct state_choice *choice, bool may_lose, bool yes)
 {
-    if (error != 0 || choice->is_dry_run)
-        return conclude(self, s, error, status, state_choice_print_preview, NULL);
+    if (error != 0 || choice->is_dry_run) {
+        int rc = conclude(self, s, error, status, state_choice_print_preview, NULL);
+        return rc == CLI_OK ? CLI_DONE : rc;
+    }
+
     const json_t *preview = json_object_get(status, "preview");
     bool must_choose = json_object_get(preview, "stale") != NULL && !state_choice_is_made(choice);
     if (preview != NULL && !s->target.json)
@@ -342,7 +348,7 @@ static int review(const struct cli_command *self, struct cli_session *s, int err
                      : may_lose && !yes && !deletion_continues()))
         return conclude(self, s, 0, status, print_status, "nothing was changed");
     json_decref(status);
-    return -1;
+    return CLI_OK;
 }
 
 /* Frees `arguments`. Returns the exit status. */
@@ -355,11 +361,12 @@ static int restore_cluster(const struct cli_command *self, struct cli_session *s
     if (choice->is_dry_run || !state_choice_is_made(choice))
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, true), &status);
     int rc = review(self, s, error, status, choice, true, yes);
-    if (rc < 0)
+    if (rc == CLI_OK)
         error = call_start(s, "startRestore", state_choice_arguments(choice, arguments, false), &status);
     json_decref(arguments);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     if (error == 0 && !s->target.json && is_working(status)) {
         cli_line(stdout, "restoring the point %s of %s", restore_point_of(restore_point, status),
                  cli_member_text(status, "url"));
@@ -413,8 +420,9 @@ static int restore(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     const char *mistake = check_choice(&clone, &choice);
     if (mistake == NULL && (choice.skips_damaged || choice.accepts_loss) && clone.name != NULL)
         mistake = "--skip-damaged applies only to a whole cluster";
@@ -428,10 +436,12 @@ static int restore(const struct cli_command *self, int argc, char **argv)
     }
     static const char jump[] = "Under its former name, the copy's new offsets jump to about 15 digits.";
     if (clone.name != NULL && strcmp(clone.name, clone.topic != NULL ? clone.topic : clone.queue) == 0 &&
-        (rc = deletion_confirm_notice(self, yes || s.target.json, jump)) >= 0)
+        (rc = deletion_confirm_notice(self, yes || s.target.json, jump)) != CLI_OK)
         return rc;
-    if ((rc = cli_open(self, &s)) >= 0)
+    rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
+
     json_t *status, *arguments = clone.name == NULL
                                      ? json_object()
                                      : json_pack("{ss* ss* ss* ss}", "topic", clone.topic, "queue",
@@ -455,8 +465,9 @@ static int show_status(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     json_t *status;
     int error = cli_call(&s, "getRestore", json_object(), &status);
     if (error == 0 && waits && is_working(status))
@@ -486,8 +497,9 @@ static int cancel(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     json_t *clone;
     int error = cli_call(&s, "getClone", json_object(), &clone);
     bool is_copying = restore_clone_is_running(clone);
@@ -517,8 +529,9 @@ static int start_standby(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     json_t *status;
     int error = call_start(&s, "startStandby", json_object(), &status);
     if (error == 0)
@@ -560,8 +573,9 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     json_t *status = NULL;
     int error = cli_call(&s, "getRestore", json_object(), &status);
     bool switches_over = error == 0 && is_planned && !choice.is_dry_run;
@@ -585,10 +599,14 @@ static int promote(const struct cli_command *self, int argc, char **argv)
         cli_line(stderr, "what will be lost is unknown: %s", s.error);
         error = 0;
     }
-    if ((rc = review(self, &s, error, status, &choice, may_lose, yes)) < 0)
+    rc = review(self, &s, error, status, &choice, may_lose, yes);
+    if (rc == CLI_OK)
         error = call_start(&s, "promoteStandby", state_choice_arguments(&choice, arguments, false), &status);
     json_decref(arguments);
-    return rc >= 0 ? rc : follow_job(self, &s, error, status);
+    if (rc != CLI_OK)
+        return rc;
+
+    return follow_job(self, &s, error, status);
 }
 
 static enum verdict judge_demotion(const json_t *status)
@@ -624,8 +642,9 @@ static int demote(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     json_t *status;
     enum verdict (*judge)(const json_t *status) = cancels ? judge_resumption : judge_demotion;
     int error = cli_call(&s, cancels ? "cancelDemotion" : "demotePrimary", json_object(), &status);

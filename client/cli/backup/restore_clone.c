@@ -151,17 +151,18 @@ int restore_clone_follow(const struct cli_command *self, struct cli_session *s, 
         await(s, &job);
     }
     int rc = cli_end(self, s, error);
-    if (rc < 0 && s->target.json)
+    if (rc == CLI_OK && s->target.json)
         cli_print_json(json_incref(job));
-    else if (rc < 0 && is_in(job, "done"))
+    else if (rc == CLI_OK && is_in(job, "done"))
         print_outcome(job);
-    if (rc < 0 && !is_in(job, "done"))
+    if (rc == CLI_OK && !is_in(job, "done"))
         cli_error(self, "%s",
                   is_in(job, "failed") ? cli_member_text(job, "obstacle")
                   : is_in(job, "canceled")
                       ? "the restore has been canceled"
                       : "the cluster does not respond; `flotilla restore status` shows the outcome");
-    rc = rc >= 0 ? rc : is_in(job, "done") ? CLI_OK : CLI_FAILED;
+    if (rc == CLI_OK && !is_in(job, "done"))
+        rc = CLI_FAILED;
     json_decref(job);
     return rc;
 }

@@ -23,6 +23,11 @@ enum cli_exit {
     CLI_INTERRUPTED = 130,
 };
 
+/* A command and its steps return a status. CLI_OK means that the step has succeeded and the command
+ * continues. Any other status ends the command, and the step has printed the reason. It is an exit status, or
+ * CLI_DONE if nothing is left to do, as after --help. cli_run turns CLI_DONE into CLI_OK. */
+enum { CLI_DONE = 256 };
+
 /* ---- options ---- */
 
 enum cli_option_kind {
@@ -69,6 +74,8 @@ struct cli_command {
     const char *common;
 };
 
+/* Runs the command, and returns its exit status. */
+int cli_run(const struct cli_command *command, int argc, char **argv);
 /* Returns the program name to print before the command's name. `command` may be NULL. */
 const char *cli_program(const struct cli_command *command);
 
@@ -81,8 +88,7 @@ bool cli_parse_duration(const char *text, int64_t *milliseconds);
 /* Parses argv[1..] into `options`. Stores the positional arguments in `rest`, which points into argv; there
  * must be between `min_rest` and `max_rest` of them.
  *
- * Returns -1 if the command should continue. Otherwise returns the exit status: CLI_OK after printing the
- * help, or CLI_USAGE after printing an error. */
+ * Returns CLI_OK, CLI_DONE after printing the help, or CLI_USAGE after printing an error. */
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest);
 

@@ -286,7 +286,7 @@ static int check_rest(const struct cli_command *command, int given, int min_rest
                   command->arguments[0] != 0 ? " " : "", command->arguments);
         return CLI_USAGE;
     }
-    return -1;
+    return CLI_OK;
 }
 
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
@@ -300,7 +300,7 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
     fill_getopt(options, count, table, letters);
     if (argc == 2 && strcmp(argv[1], MAN_FLAG) == 0) {
         man_print_command(command, options, count);
-        return CLI_OK;
+        return CLI_DONE;
     }
     opterr = 0;
     optind = 0;
@@ -313,7 +313,7 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
         }
         if (code == 'h' || code == HELP_ALL) {
             help_print(command, options, count, code == HELP_ALL);
-            return CLI_OK;
+            return CLI_DONE;
         }
         if (code == ':') {
             cli_error(command, "%s needs a value", argv[optind - 1]);
@@ -339,4 +339,10 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
     *rest = argv + optind;
     *rest_count = argc - optind;
     return check_rest(command, *rest_count, min_rest, max_rest);
+}
+
+int cli_run(const struct cli_command *command, int argc, char **argv)
+{
+    int status = command->run(command, argc, argv);
+    return status == CLI_DONE ? CLI_OK : status;
 }

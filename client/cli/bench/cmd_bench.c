@@ -20,7 +20,7 @@ struct benchmark {
     char topic[64];       /* The temporary topic, or "" until it exists. */
 };
 
-/* Returns -1 to continue, or an exit status after printing an error. */
+/* Returns CLI_OK to continue, or an exit status after printing an error. */
 static int check(const struct benchmark *b)
 {
     const struct bench_load *load = &b->load;
@@ -37,7 +37,7 @@ static int check(const struct benchmark *b)
     struct flotilla_options *library = flotilla_options_create();
     bool ok = cli_set(b->command, library, "acks", load->acks);
     flotilla_options_destroy(library);
-    return ok ? -1 : CLI_USAGE;
+    return ok ? CLI_OK : CLI_USAGE;
 }
 
 static int parse(struct benchmark *b, int argc, char **argv)
@@ -76,7 +76,11 @@ static int parse(struct benchmark *b, int argc, char **argv)
     b->load.seconds = (double)duration_ms / 1000;
     b->load.rate = (uint64_t)rate;
     b->load.bytes = b->mode == CONSUME ? FILL_BYTES : 0;
-    return status >= 0 ? status : check(b);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return check(b);
 }
 
 /* Returns an exit status. */
@@ -177,6 +181,7 @@ static int measure(struct benchmark *b)
     if (status != CLI_OK) {
         return status;
     }
+
     if (!run_load(b, &result)) {
         cli_error(b->command, "%s",
                   result.error[0] != 0
@@ -201,9 +206,10 @@ static int run(const struct cli_command *self, enum mode mode, int argc, char **
                           .lock = PTHREAD_MUTEX_INITIALIZER};
     struct guard guard = {0};
     int status = parse(&b, argc, argv);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (!cli_resolve(self, &b.target)) {
         return CLI_USAGE;
     }

@@ -249,15 +249,18 @@ static int balance(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     bool pauses = s.rest_count == 1 && strcmp(s.rest[0], "pause") == 0;
     if (s.rest_count == 1 && (dry_run || (!pauses && strcmp(s.rest[0], "resume") != 0))) {
         cli_error(self, "give at most one of pause, resume and --dry-run");
         return CLI_USAGE;
     }
-    if ((rc = cli_open(self, &s)) >= 0)
+    rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
+
     if (s.rest_count == 1)
         return cli_finish_operation(self, &s, pauses ? &pause_balancer : &resume_balancer, json_object());
     return cli_finish_operation(self, &s, &get_balance, json_pack("{sb}", "plan", dry_run));
@@ -274,16 +277,18 @@ static int moves(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     if (watches && waits) {
         cli_error(self, "give either --watch or --wait");
         return CLI_USAGE;
     }
-    if ((rc = cli_open(self, &s)) >= 0)
+    rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
-    rc = cli_end(self, &s, watches ? watch(&s) : show_moves(&s, waits));
-    return rc >= 0 ? rc : CLI_OK;
+
+    return cli_end(self, &s, watches ? watch(&s) : show_moves(&s, waits));
 }
 
 const struct cli_command balance_commands[] = {

@@ -222,8 +222,11 @@ static int status(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     json_t *cluster;
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0 || (rc = cli_end(self, &s, get_status(&s, &cluster))) >= 0)
+    if (rc == CLI_OK)
+        rc = cli_end(self, &s, get_status(&s, &cluster));
+    if (rc != CLI_OK)
         return rc;
+
     if (s.target.json) {
         cli_print_json(json_incref(cluster));
     } else {
@@ -237,24 +240,29 @@ static int status(const struct cli_command *self, int argc, char **argv)
     return rc;
 }
 
-/* Parses the arguments of a command that takes one node's id. Returns -1 with `*id` set, or the exit status.
+/* Parses the arguments of a command that takes one node's id. Returns CLI_OK with `*id` set, or the exit
+ * status.
  */
 static int parse_with_node(const struct cli_command *self, struct cli_session *s, struct cli_option *options,
                            size_t option_count, int argc, char **argv, json_int_t *id)
 {
     int rc = cli_parse(self, options, option_count, argc, argv, &s->rest, 1, &s->rest_count, 1);
-    return rc >= 0 ? rc : (*id = cli_parse_node(self, s->rest[0])) != 0 ? -1 : CLI_USAGE;
+    if (rc != CLI_OK)
+        return rc;
+
+    *id = cli_parse_node(self, s->rest[0]);
+    return *id != 0 ? CLI_OK : CLI_USAGE;
 }
 
-/* Calls an operation on a node, and prints the result for --json. Returns -1 with `*result` set, or the exit
- * status. */
+/* Calls an operation on a node, and prints the result for --json. Returns CLI_OK with `*result` set, or the
+ * exit status. */
 static int call_for_node(const struct cli_command *self, struct cli_session *s, const char *operation,
                          json_int_t id, json_t **result)
 {
     int rc = cli_open(self, s);
-    if (rc < 0)
+    if (rc == CLI_OK)
         rc = cli_end(self, s, cli_call(s, operation, json_pack("{sI}", "node", id), result));
-    if (rc < 0 && s->target.json)
+    if (rc == CLI_OK && s->target.json)
         cli_print_json(json_incref(*result));
     return rc;
 }
@@ -270,8 +278,11 @@ static int drain(const struct cli_command *self, int argc, char **argv)
     json_t *result = NULL;
     json_int_t id = 0;
     int rc = parse_with_node(self, &s, options, CLI_COUNT(options), argc, argv, &id);
-    if (rc >= 0 || (rc = call_for_node(self, &s, undo ? "undrainNode" : "drainNode", id, &result)) >= 0)
+    if (rc == CLI_OK)
+        rc = call_for_node(self, &s, undo ? "undrainNode" : "drainNode", id, &result);
+    if (rc != CLI_OK)
         return rc;
+
     if (!s.target.json && undo)
         printf("node %lld may lead again\n", id);
     else if (!s.target.json)
@@ -304,8 +315,11 @@ static int check_stop(const struct cli_command *self, int argc, char **argv)
     json_t *check = NULL;
     json_int_t id = 0;
     int rc = parse_with_node(self, &s, options, CLI_COUNT(options), argc, argv, &id);
-    if (rc >= 0 || (rc = call_for_node(self, &s, "checkStop", id, &check)) >= 0)
+    if (rc == CLI_OK)
+        rc = call_for_node(self, &s, "checkStop", id, &check);
+    if (rc != CLI_OK)
         return rc;
+
     if (!s.target.json)
         print_stop_check(id, check);
     rc = cli_member_is_true(check, "safe") ? CLI_OK : CLI_UNHEALTHY;
@@ -343,8 +357,11 @@ static int upgrade(const struct cli_command *self, int argc, char **argv)
     };
     json_t *result = NULL;
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0 || (rc = cli_end(self, &s, raise_level(&s, dry_run, &result))) >= 0)
+    if (rc == CLI_OK)
+        rc = cli_end(self, &s, raise_level(&s, dry_run, &result));
+    if (rc != CLI_OK)
         return rc;
+
     int64_t previous = cli_member_integer(result, "previous_feature_level");
     int64_t level = cli_member_integer(result, "feature_level");
     if (s.target.json)
@@ -366,15 +383,16 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 2, 2);
-    if (rc >= 0) {
+    if (rc != CLI_OK) {
         return rc;
     }
+
     uint32_t id = cli_parse_node(self, s.rest[0]);
     if (id != 0) {
         rc = cli_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
     }
     rc = cli_end(self, &s, id != 0 ? rc : 0);
-    if (rc >= 0 || id == 0) {
+    if (rc != CLI_OK || id == 0) {
         return id != 0 ? rc : CLI_USAGE;
     }
     printf(s.target.json ? "{\"node\":%" PRIu32 ",\"log_level\":\"%s\"}\n" : "node %" PRIu32 " logs at %s\n",
@@ -440,9 +458,10 @@ static int throttle(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    if (rc >= 0) {
+    if (rc != CLI_OK) {
         return rc;
     }
+
     if (s.rest_count == 0) {
         rc = throttle_all(self, &s, min, max);
     } else {

@@ -32,9 +32,11 @@ static int get(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {ALL_SETTINGS_OPTION(all), CLI_TARGET_OPTIONS(s.target)};
     json_t *defaults;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, NAMES_MAX);
-    if (status >= 0 ||
-        (status = cli_end(self, &s, cli_call(&s, "getDefaults", json_object(), &defaults))) >= 0)
+    if (status == CLI_OK)
+        status = cli_end(self, &s, cli_call(&s, "getDefaults", json_object(), &defaults));
+    if (status != CLI_OK)
         return status;
+
     bool is_known = s.rest_count == 0 || select_settings(self, &s, defaults);
     if (is_known)
         s.target.json ? cli_print_json(json_incref(defaults))
@@ -70,8 +72,9 @@ static int change(const struct cli_command *self, int argc, char **argv, bool is
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     char text[64];
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, NAMES_MAX);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     json_t *settings = json_object();
     for (int i = 0; i < s.rest_count; i++) {
         if (!add_change(self, settings, s.rest[i], is_unset)) {

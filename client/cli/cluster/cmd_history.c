@@ -82,8 +82,9 @@ static int show_history(const struct cli_command *self, int argc, char **argv)
     };
     size_t skipped = self->operation == &queue_history ? 0 : 1; /* Only a queue has a virtual host. */
     int rc = cli_begin(self, &s, options + skipped, CLI_COUNT(options) - skipped, argc, argv, 1, 1);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     return cli_finish_operation(
         self, &s, self->operation,
         json_pack("{ss* sI}", "vhost", s.target.vhost, "since_ms", (json_int_t)(cli_wall_ms() - last_ms)));

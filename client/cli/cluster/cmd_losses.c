@@ -78,12 +78,15 @@ static int show_losses(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int64_t id = 0;
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     if (s.rest_count == 1 && (id = parse_id(self, s.rest[0])) == 0)
         return CLI_USAGE;
-    if ((rc = cli_open(self, &s)) >= 0)
+    rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
+
     return id == 0 ? cli_finish_operation(self, &s, &list, json_object())
                    : cli_finish_operation(self, &s, &get, json_pack("{sI}", "id", (json_int_t)id));
 }
@@ -176,7 +179,7 @@ static bool check_choices(const struct acceptance *a)
     return is_complete;
 }
 
-/* Shows the cost. Returns -1 to continue, or an exit status after printing why not. */
+/* Shows the cost. Returns CLI_OK to continue, or an exit status after printing why not. */
 static int confirm(struct acceptance *a)
 {
     const json_t *loss;
@@ -189,7 +192,7 @@ static int confirm(struct acceptance *a)
     if (!check_choices(a))
         return CLI_USAGE;
     if (!has_open || a->yes || (deletion_asks(false) && deletion_continues()))
-        return -1;
+        return CLI_OK;
     cli_error(a->command, "nothing was accepted; to give up these records, repeat the command with --yes");
     return CLI_FAILED;
 }
@@ -321,16 +324,20 @@ static int run_acceptance(struct acceptance *a)
     if (!a->all && (id = parse_id(a->command, s->rest[0])) == 0)
         return CLI_USAGE;
     int rc = cli_open(a->command, s);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     int status = load(a, id);
-    for (size_t first = 0; status == 0 && (rc = confirm(a)) < 0; first = a->shown) {
+    for (size_t first = 0; status == 0 && (rc = confirm(a)) == CLI_OK; first = a->shown) {
         status = carry_out(a, first);
         if (!needs_confirmation(a))
             break;
     }
     int failure = cli_end(a->command, s, status);
-    return failure >= 0 ? failure : rc >= 0 ? rc : CLI_OK;
+    if (failure != CLI_OK)
+        return failure;
+
+    return rc;
 }
 
 static int accept_loss(const struct cli_command *self, int argc, char **argv)
@@ -349,7 +356,7 @@ static int accept_loss(const struct cli_command *self, int argc, char **argv)
     };
     s->target.timeout_ms = ACCEPT_TIMEOUT_MS;
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 0, &s->rest_count, 1);
-    if (rc < 0)
+    if (rc == CLI_OK)
         rc = run_acceptance(&a);
     cli_list_free(&a.commits);
     cli_list_free(&a.aborts);

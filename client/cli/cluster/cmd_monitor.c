@@ -97,8 +97,9 @@ static int list_connections(const struct cli_command *self, int argc, char **arg
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     return cli_finish_operation(
         self, &s, &list, json_pack("{ss* sI si}", "search", search, "skip", (json_int_t)skip, "limit", 1000));
 }

@@ -16,7 +16,10 @@ static int list(const struct cli_command *self, int argc, char **argv)
     struct cli_placed placed = {.session = &s, .no_wait = true, .partition = CLI_ALL_PARTITIONS};
     struct cli_option options[] = {QUEUE_OPTION(placed), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status : cli_placed_end(self, &placed, cli_placed_change(&placed, NULL, NULL));
+    if (status != CLI_OK)
+        return status;
+
+    return cli_placed_end(self, &placed, cli_placed_change(&placed, NULL, NULL));
 }
 
 struct move_options {
@@ -65,10 +68,11 @@ static int move(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 2, &s.rest_count, 2);
-    if (status < 0)
+    if (status == CLI_OK)
         status = parse_change(self, &o, s.rest[1], &placed) ? cli_open(self, &s) : CLI_USAGE;
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     const char *operation = o.cancel ? "cancelMove" : o.unpin ? "unpinPartition" : "movePartition";
     json_t *arguments = json_pack("{sI so* so*}", "partition", (json_int_t)placed.partition, "replicas",
                                   o.to != NULL ? cli_ids_json(o.replicas, o.replica_count) : NULL, "unpinned",

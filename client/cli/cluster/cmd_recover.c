@@ -148,24 +148,26 @@ static int recover(const struct cli_command *self, int argc, char **argv)
     uint32_t lost[LOST_MAX];
     s.target.timeout_ms = TIMEOUT_DEFAULT_MS;
     int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
-    if (rc >= 0)
+    if (rc != CLI_OK)
         return rc;
+
     size_t count = parse_ids(list, lost);
     if (count == 0 && list[0] != '\0') {
         cli_error(self, "--lost needs the ids of the lost nodes, such as --lost 2,3");
         return CLI_USAGE;
     }
-    if (accepts && (rc = deletion_confirm_notice(self, yes || s.target.json, OFFSET_JUMP_NOTICE)) >= 0)
+    if (accepts && (rc = deletion_confirm_notice(self, yes || s.target.json, OFFSET_JUMP_NOTICE)) != CLI_OK)
         return rc;
-    if ((rc = cli_open(self, &s)) >= 0)
+    rc = cli_open(self, &s);
+    if (rc != CLI_OK)
         return rc;
+
     rc = flotilla_cluster_recover(s.client, lost, count, accepts, (int)s.target.timeout_ms, &recovery,
                                   CLI_ERROR(s));
     if (rc == 0)
         (s.target.json ? print_json : print_text)(recovery, accepts);
     flotilla_result_free(recovery);
-    rc = cli_end(self, &s, rc);
-    return rc >= 0 ? rc : CLI_OK;
+    return cli_end(self, &s, rc);
 }
 
 const struct cli_command recover_commands[] = {

@@ -71,23 +71,24 @@ static void print_text(const struct removal *r)
 static int finish(struct removal *r, int rc)
 {
     int status = cli_end(r->command, &r->session, rc);
-    if (status < 0) {
+    if (status == CLI_OK) {
         r->session.target.json ? cli_print_json(json_incref(r->state)) : print_text(r);
     }
     json_decref(r->state);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
-/* Parses the command line and connects. Returns -1 to continue, or an exit status. */
+/* Parses the command line and connects. Returns a status. */
 static int begin(struct removal *r, const struct cli_option *options, size_t count, int argc, char **argv)
 {
     struct cli_session *s = &r->session;
     int status = cli_parse(r->command, options, count, argc, argv, &s->rest, 1, &s->rest_count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     r->node_id = cli_parse_node(r->command, s->rest[0]);
-    return r->node_id != 0 ? -1 : CLI_USAGE;
+    return r->node_id != 0 ? CLI_OK : CLI_USAGE;
 }
 
 /* ---- waiting ---- */
@@ -177,13 +178,17 @@ static int decommission(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(r.session.target),
     };
     int status = begin(&r, options, CLI_COUNT(options), argc, argv);
-    if (status < 0 && cancel && shrink) {
+    if (status == CLI_OK && cancel && shrink) {
         cli_error(self, "--cancel and --shrink exclude each other");
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &r.session)) >= 0) {
+    if (status == CLI_OK) {
+        status = cli_open(self, &r.session);
+    }
+    if (status != CLI_OK) {
         return status;
     }
+
     int rc =
         call(&r, cancel ? "cancelDecommission" : "decommissionNode", shrink, r.session.target.timeout_ms);
     return rc != 0 || cancel || no_wait ? finish(&r, rc) : decommission_and_wait(&r);
@@ -198,7 +203,7 @@ static int remove_dead(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(r.session.target),
     };
     int status = begin(&r, options, CLI_COUNT(options), argc, argv);
-    if (status < 0 && !dead) {
+    if (status == CLI_OK && !dead) {
         cli_error(self,
                   "a removal cannot be undone, and gives up the records that only node %" PRIu32
                   " has. If it is gone for good, run `flotilla cluster remove %" PRIu32
@@ -206,9 +211,13 @@ static int remove_dead(const struct cli_command *self, int argc, char **argv)
                   r.node_id, r.node_id, r.node_id);
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &r.session)) >= 0) {
+    if (status == CLI_OK) {
+        status = cli_open(self, &r.session);
+    }
+    if (status != CLI_OK) {
         return status;
     }
+
     return finish(&r, call(&r, "removeDeadNode", false, r.session.target.timeout_ms));
 }
 

@@ -89,8 +89,9 @@ static int api(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, INT_MAX);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (s.rest_count == 0 || describes)
         return cli_finish_operation(self, &s, s.rest_count == 0 ? &list : &describe, json_object());
     return run_operation(self, &s);

@@ -98,9 +98,10 @@ static int run_create(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL, directory[PATH_MAX];
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (target.bootstrap == NULL) {
         cli_error(self, "--bootstrap is required: a context's credentials are sent only to its own cluster");
         return CLI_USAGE;
@@ -122,9 +123,10 @@ static int run_import(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL, error[ERROR_SIZE];
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 2, &count, 2);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     return client_profile_load(&profile, rest[1], error, sizeof(error))
                ? save(self, rest[0], &profile, saving)
                : failed(self, error);
@@ -133,7 +135,7 @@ static int run_import(const struct cli_command *self, int argc, char **argv)
 /* ---- list and show ---- */
 
 /* Parses the command line of a command whose only option is --json. `name` is left unchanged if there is no
- * argument. Returns -1 to continue, or an exit status. */
+ * argument. Returns a status. */
 static int parse(const struct cli_command *self, int argc, char **argv, int min_names, int max_names,
                  bool *json, const char **name)
 {
@@ -142,7 +144,7 @@ static int parse(const struct cli_command *self, int argc, char **argv, int min_
     int count = 0;
     int status =
         cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, min_names, &count, max_names);
-    if (status < 0 && count > 0) {
+    if (status == CLI_OK && count > 0) {
         *name = rest[0];
     }
     return status;
@@ -171,9 +173,10 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 0, 0, &json, &name);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *names = client_context_names(), *list = json_array();
     struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     status = CLI_OK;
@@ -207,9 +210,10 @@ static int run_show(const struct cli_command *self, int argc, char **argv)
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 0, 1, &json, &name);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (name == NULL) {
         client_context_current(current);
         name = current;
@@ -245,9 +249,10 @@ static int run_use(const struct cli_command *self, int argc, char **argv)
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 1, 1, &json, &name);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (!client_context_use(name, error, sizeof(error))) {
         return failed(self, error);
     }
@@ -268,9 +273,10 @@ static int run_delete(const struct cli_command *self, int argc, char **argv)
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 1, 1, &json, &name);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (!client_context_delete(name, error, sizeof(error))) {
         return failed(self, error);
     }

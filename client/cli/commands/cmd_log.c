@@ -459,9 +459,10 @@ static int dump(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct inspect_callbacks callbacks = {.identity = print_identity,
                                           .segment = print_segment,
                                           .batch = print_batch,
@@ -484,9 +485,10 @@ static int verify(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct inspect_callbacks callbacks = {.problem = print_problem};
     return inspect(self, rest[0], &printer, &callbacks);
 }

@@ -148,9 +148,11 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     json_t *trace;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0 ||
-        (status = cli_end(self, &s, cli_call(&s, "getTrace", arguments_for(s.rest[0]), &trace))) >= 0)
+    if (status == CLI_OK)
+        status = cli_end(self, &s, cli_call(&s, "getTrace", arguments_for(s.rest[0]), &trace));
+    if (status != CLI_OK)
         return status;
+
     const json_t *problems = cli_member(trace, "problems");
     s.target.json ? cli_print_json(json_incref(trace)) : print_time_line(cli_member(trace, "messages"));
     fflush(stdout);

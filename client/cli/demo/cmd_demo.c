@@ -479,7 +479,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status < 0) {
+    if (status == CLI_OK) {
         d->command = self;
         d->workload.count = (uint64_t)messages;
         status = choose_source(d, path, (uint64_t)rate) ? run_guarded(d) : CLI_FAILED;

@@ -217,9 +217,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, NULL, 0, argc, argv, &rest, 0, &count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     const char *shell = count == 1 ? rest[0] : "bash";
     for (size_t i = 0; i < sizeof(shells) / sizeof(shells[0]); i++) {
         if (strcmp(shells[i].name, shell) == 0) {

@@ -72,7 +72,7 @@ void man_print(void)
     man_print_text(cli_connection_help);
     fputs(".fi\n.SH COMMANDS\n", stdout);
     for (size_t i = 0; cli_command_at(i) != NULL; i++) {
-        cli_command_at(i)->run(cli_command_at(i), 2, arguments);
+        cli_run(cli_command_at(i), 2, arguments);
     }
     fputs(tail, stdout);
 }

@@ -279,8 +279,9 @@ int doctor_bundle(const struct cli_command *self, struct cli_session *s, const c
     snprintf(default_path, sizeof(default_path), "%s.tar.gz", b.directory);
     path = path != NULL ? path : default_path;
     int status = cli_open(self, s);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if ((status = cli_cluster_status(s->client, (int)s->target.timeout_ms, &cluster, CLI_ERROR(*s))) != 0)
         return cli_end(self, s, status);
     b.missing = json_object();

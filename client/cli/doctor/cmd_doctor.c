@@ -56,9 +56,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     int count = 0;
     int status =
         cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, ARGUMENTS_MAX - 4);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (bundle && count == 1 && rest[0][0] != '-') {
         cli_error(self, "--bundle takes no value; name the archive with --output %s", rest[0]);
         return CLI_USAGE;

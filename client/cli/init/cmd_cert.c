@@ -25,14 +25,14 @@
         "crl-url", 0, CLI_TEXT, &(url), "URL", "where the CA's revocation list is published", 0, 0           \
     }
 
-/* Parses a command line with exactly one positional argument. Returns -1 to continue, or an exit status. */
+/* Parses a command line with exactly one positional argument. Returns a status. */
 static int parse(const struct cli_command *self, const struct cli_option *options, size_t option_count,
                  int argc, char **argv, const char **argument)
 {
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, option_count, argc, argv, &rest, 1, &count, 1);
-    *argument = status < 0 ? rest[0] : NULL;
+    *argument = status == CLI_OK ? rest[0] : NULL;
     return status;
 }
 
@@ -78,9 +78,10 @@ static int issue(const struct cli_command *self, int argc, char **argv)
         CRL_URL_OPTION(request.crl_url),
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &request.common_name);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     prefix = prefix != NULL ? prefix : request.common_name;
     struct authority authority = {0};
     struct key_pair issued = {0};
@@ -269,12 +270,12 @@ static int renew(const struct cli_command *self, int argc, char **argv)
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
     struct init_error error;
-    if (status < 0 && is_directory(path)) {
+    if (status == CLI_OK && is_directory(path)) {
         bool ok = directory == default_directory && r.hosts.count == 0
                       ? renew_cluster(path, &r, &error)
                       : init_fail(&error, "--ca and --san apply to one certificate; name its file");
         status = finish(self, ok, &error);
-    } else if (status < 0) {
+    } else if (status == CLI_OK) {
         struct authority authority = {0};
         bool ok = authority_load(&authority, directory, &error) &&
                   (directory != default_directory || check_same_issuer(&authority, path, &error)) &&
@@ -291,9 +292,10 @@ static int revoke_certificate(const struct cli_command *self, int argc, char **a
     const char *directory = DEFAULT_AUTHORITY, *path;
     const struct cli_option options[] = {AUTHORITY_OPTION(directory)};
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct authority authority = {0};
     struct init_error error;
     unsigned added;
@@ -322,9 +324,10 @@ static int create_authority(const struct cli_command *self, int argc, char **arg
     int64_t lifetime_ms = AUTHORITY_LIFETIME_MS;
     const struct cli_option options[] = {LIFETIME_OPTION(lifetime_ms), CRL_URL_OPTION(crl_url)};
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &directory);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct authority authority = {0};
     struct init_error error;
     bool ok = authority_create(&authority, directory, lifetime_ms, crl_url, &error);
@@ -342,9 +345,10 @@ static int show(const struct cli_command *self, int argc, char **argv)
 {
     const char *path;
     int status = parse(self, NULL, 0, argc, argv, &path);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         cli_error(self, "cannot read %s: %s", path, strerror(errno));

@@ -127,7 +127,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     };
     char **rest = NULL;
     int status = port_options_parse(&n.ports, self, options, CLI_COUNT(options), argc, argv, &rest, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         n.address = rest[0];
         status = create_node(self, &n);
     }

@@ -261,7 +261,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     };
     char **rest = NULL;
     int status = port_options_parse(&init.ports, self, options, CLI_COUNT(options), argc, argv, &rest, 0);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = create_cluster(self, &init);
     }
     cli_list_free(&init.plan.names);

@@ -358,9 +358,9 @@ static int dev(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int status =
         port_options_parse(&d.ports.options, self, options, CLI_COUNT(options), argc, argv, &rest, 0);
-    if (status < 0 && !check_options(&d))
+    if (status == CLI_OK && !check_options(&d))
         status = CLI_USAGE;
-    if (status < 0) {
+    if (status == CLI_OK) {
         serve(&d);
         status = finish(&d);
     }

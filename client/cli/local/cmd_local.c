@@ -97,9 +97,10 @@ static int parse_target(const struct cli_command *self, int argc, char **argv, u
     memset(t, 0, sizeof(*t));
     t->lines = 20;
     int status = parse_options(self, argc, argv, takes, t, &directory, &rest);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (!local_load(&t->cluster, directory_or_default(directory))) {
         cli_error(self, "%s", t->cluster.error);
         return CLI_FAILED;
@@ -114,7 +115,7 @@ static int parse_target(const struct cli_command *self, int argc, char **argv, u
         }
         t->node = (unsigned)id;
     }
-    return -1;
+    return CLI_OK;
 }
 
 static const char *state_name(const struct local_node *n, enum local_state state)
@@ -282,9 +283,10 @@ static int start(const struct cli_command *self, int argc, char **argv)
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
     struct local_cluster c;
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     bool is_default = directory == NULL;
     directory = directory_or_default(directory);
     bool exists = local_load(&c, directory);
@@ -364,9 +366,10 @@ static int add(const struct cli_command *self, int argc, char **argv)
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
     struct local_cluster c;
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (replaces != 0 && nodes != 1) {
         cli_error(self, "--replaces adds one node; omit --count");
         return CLI_USAGE;
@@ -384,9 +387,10 @@ static int status(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_JSON, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     t.json ? print_status_json(&t.cluster) : print_status(&t.cluster);
     return CLI_OK;
 }
@@ -456,9 +460,10 @@ static int environment(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, 0, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     char bootstrap[256];
     drop_retired(&t.cluster);
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
@@ -482,9 +487,10 @@ static int signal_node(const struct cli_command *self, int argc, char **argv, in
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_NODE, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     if (!local_signal(&t.cluster, t.node, signal) ||
         (signal == SIGKILL && !local_wait_down(&t.cluster, t.node, 10000))) {
         cli_error(self, "%s", t.cluster.error);
@@ -524,9 +530,10 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_NODE | TAKES_NOW, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     if (t.cluster.nodes[t.node - 1].is_retired) {
         cli_error(self, "node %u has been removed from the cluster; `flotilla local add` starts a new node",
                   t.node);
@@ -554,9 +561,10 @@ static int stop(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_NOW, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     if (!local_stop(&t.cluster, t.now, 30000)) {
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
@@ -570,13 +578,14 @@ static int destroy(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_YES, &t);
-    if (parsed < 0) {
+    if (parsed == CLI_OK) {
         parsed =
             deletion_confirm(self, NULL, t.yes, "the cluster in %s and all its data", t.cluster.directory);
     }
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     warn_about_lost_node(self, &t.cluster);
     if (!local_destroy(&t.cluster)) {
         cli_error(self, "%s", t.cluster.error);
@@ -593,9 +602,10 @@ static int logs(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_NODE | TAKES_LINES, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     char path[4300], count[32];
     local_node_path(&t.cluster, t.node, "log", path, sizeof(path));
     snprintf(count, sizeof(count), "%" PRId64, t.lines);
@@ -620,9 +630,10 @@ static int traffic(const struct cli_command *self, int argc, char **argv)
     struct local_cluster *c = &t.cluster;
     char url[64];
     int parsed = parse_target(self, argc, argv, 0, &t);
-    if (parsed >= 0) {
+    if (parsed != CLI_OK) {
         return parsed;
     }
+
     if (!local_console_url(c, url, sizeof(url))) {
         cli_error(self, "no node is running; run `flotilla local start --dir %s` first", c->directory);
         return CLI_FAILED;

@@ -158,7 +158,7 @@ static int run_step(struct migration *m, const struct migrate_source *source, en
                                                     source->cutover};
     if (step != CHECK) {
         int status = cli_open(m->command, &m->target);
-        if (status >= 0)
+        if (status != CLI_OK)
             return status;
         int rc = cli_call(&m->target, "whoami", json_object(), NULL);
         if (rc != 0)
@@ -212,7 +212,7 @@ static int migrate(const struct cli_command *self, int argc, char **argv, enum s
     };
     int status =
         cli_parse(self, options, CLI_COUNT(options), argc, argv, &m.target.rest, 1, &m.target.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         const struct migrate_source *source = prepare(&m, password_file, registry_password_file);
         status = source != NULL ? run_step(&m, source, step) : CLI_USAGE;
     }

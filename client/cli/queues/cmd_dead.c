@@ -182,14 +182,14 @@ static int locate(struct dead_letters *d)
     return status;
 }
 
-/* Parses the command line. Returns -1 to continue, or an exit status. */
+/* Parses the command line. Returns a status. */
 static int parse(const struct cli_command *self, struct dead_letters *d, const struct cli_option *options,
                  size_t count, int argc, char **argv, int max_rest)
 {
     struct cli_session *s = &d->session;
     int status = cli_parse(self, options, count, argc, argv, &s->rest, 1, &s->rest_count, max_rest);
     const char *reason = d->selection.reason;
-    if (status >= 0 || reason == NULL || death_reason_parse(reason, strlen(reason)) != 0)
+    if (status != CLI_OK || reason == NULL || death_reason_parse(reason, strlen(reason)) != 0)
         return status;
     cli_error(self, "--reason takes rejected, delivery_limit, expired or maxlen, not \"%s\"", reason);
     return CLI_USAGE;
@@ -250,10 +250,11 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
         DEAD_OPTIONS(d),
     };
     int status = parse(self, &d, options, CLI_COUNT(options), argc, argv, listing.is_full ? 2 : 1);
-    if (status < 0)
+    if (status == CLI_OK)
         status = session_open_for_messages(self, s);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (s->rest_count == 2)
         d.selection.id = s->rest[1];
     uint64_t count = 0;
@@ -264,8 +265,9 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     else if (status == 0 && s->target.json && !listing.exports)
         cli_print_json(json_pack("{s[]}", "messages"));
     status = cli_end(self, s, status);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (count == 0 && d.selection.id != NULL)
         return report_unknown_id(self, &d);
     if (count == 0 && !s->target.json && !listing.follows)
@@ -336,12 +338,13 @@ static int finish_redrive(const struct cli_command *self, struct dead_letters *d
     status = cli_end(self, s, goal != GOAL_STARTED ? redrive_follow(s, d->selection.queue, &task) : 0);
     const char *state = cli_member_text(task, "state");
     bool is_completed = strcmp(state, "completed") == 0;
-    if (s->target.json && status < 0)
+    if (s->target.json && status == CLI_OK)
         cli_print_json(json_incref(task));
     if (redrive_is_active(task)) {
         print_continuation(d, goal == GOAL_STARTED && !s->target.json ? stdout : stderr,
                            cli_member_text(task, "id"));
-        status = status >= 0 ? status : goal == GOAL_STARTED ? CLI_OK : CLI_INTERRUPTED;
+        if (status == CLI_OK && goal != GOAL_STARTED)
+            status = CLI_INTERRUPTED;
     } else if (is_completed && d->selection.id != NULL && cli_member_integer(task, "total") == 0) {
         status = report_unknown_id(self, d);
     } else {
@@ -374,14 +377,15 @@ static int64_t rank_tasks(struct cli_session *s, const char *queue, const char *
 }
 
 /* Selects the queue whose tasks the user means: the holder of the dead letters, or the source of a move.
- * Returns -1 to continue, or an exit status. */
+ * Returns a status. */
 static int open_holder(const struct cli_command *self, struct dead_letters *d, int argc, char **argv,
                        int count)
 {
     struct cli_option options[] = {HOLDER_OPTIONS(*d)};
     int status = cli_begin(self, &d->session, options, CLI_COUNT(options), argc, argv, count, count);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     struct cli_session *s = &d->session;
     const bool has_source = d->selection.queue != NULL;
     const char *id = count == 2 ? s->rest[1] : NULL;
@@ -393,10 +397,10 @@ static int open_holder(const struct cli_command *self, struct dead_letters *d, i
     if (own >= 0 && (status != 0 || d->is_absent || own > rank_tasks(s, d->holder, id))) {
         d->selection.queue = s->rest[0];
         d->is_absent = false;
-        return -1;
+        return CLI_OK;
     }
     memcpy(s->error, error, sizeof error);
-    return status != 0 ? cli_end(self, s, status) : -1;
+    return status != 0 ? cli_end(self, s, status) : CLI_OK;
 }
 
 static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
@@ -405,8 +409,9 @@ static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
     bool cancels = strcmp(self->name, "queue dead cancel") == 0;
     json_t *task;
     int status = open_holder(self, &d, argc, argv, 2);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     status = redrive_call(&d.session, cancels ? "cancelRedrive" : "getRedrive", d.selection.queue,
                           d.session.rest[1], &task);
     d.is_move = cli_member(task, "to") != NULL && cli_member(task, "dead_from") == NULL;
@@ -438,8 +443,9 @@ static int list_redrives(const struct cli_command *self, int argc, char **argv)
     struct dead_letters d = {.session = CLI_SESSION};
     struct cli_session *s = &d.session;
     int status = open_holder(self, &d, argc, argv, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (!d.is_absent)
         return cli_finish_operation(
             self, s, &list, json_pack("{ss ss*}", "queue", d.selection.queue, "vhost", s->target.vhost));
@@ -465,7 +471,7 @@ struct change {
     DEAD_OPTIONS((c).d)
 /* clang-format on */
 
-/* Opens the session and finds the dead letters. Returns -1 to continue, or an exit status. */
+/* Opens the session and finds the dead letters. Returns a status. */
 static int begin_change(const struct cli_command *self, struct change *c)
 {
     if (c->selects_all == has_condition(&c->d.selection)) {
@@ -473,10 +479,11 @@ static int begin_change(const struct cli_command *self, struct change *c)
         return CLI_USAGE;
     }
     int status = session_open_for_messages(self, &c->d.session);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     status = locate(&c->d);
-    return status != 0 ? cli_end(self, &c->d.session, status) : -1;
+    return status != 0 ? cli_end(self, &c->d.session, status) : CLI_OK;
 }
 
 /* Counts or discards the selection, up to its end or a signal. */
@@ -524,7 +531,10 @@ static int finish_scan(const struct cli_command *self, struct change *c, const c
     else if (status == 0 || c->count > 0)
         print_count(&c->d, verb, c->count, c->d.selection.target);
     status = cli_end(self, s, status);
-    return status >= 0 ? status : interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+
+    return interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;
 }
 
 static const char *limit_of(const struct flotilla_queue_info *q, const char *name)
@@ -566,8 +576,8 @@ static bool warn_of_target(const struct change *c)
 static int run_redrive(const struct cli_command *self, struct change *c, bool no_wait)
 {
     const bool asks = !c->d.is_absent && warn_of_target(c) && !c->is_dry_run;
-    int status = asks ? removals_ask(self, c->yes) : -1;
-    if (status >= 0) {
+    int status = asks ? removals_ask(self, c->yes) : CLI_OK;
+    if (status != CLI_OK) {
         (void)cli_end(self, &c->d.session, 0);
         return status;
     }
@@ -596,8 +606,11 @@ static int redrive(const struct cli_command *self, int argc, char **argv)
         CHANGE_OPTIONS(c),
     };
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
-    if (status >= 0 || (status = begin_change(self, &c)) >= 0)
+    if (status == CLI_OK)
+        status = begin_change(self, &c);
+    if (status != CLI_OK)
         return status;
+
     if (c.d.selection.target == NULL)
         c.d.selection.target = s->rest[0];
     return run_redrive(self, &c, no_wait);
@@ -617,12 +630,15 @@ static int move(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s->target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, 2);
-    if (status < 0 && strcmp(s->rest[0], s->rest[1]) == 0) {
+    if (status == CLI_OK && strcmp(s->rest[0], s->rest[1]) == 0) {
         cli_error(self, "the source and the target are the same queue; name two different ones");
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = session_open_for_messages(self, s)) >= 0)
+    if (status == CLI_OK)
+        status = session_open_for_messages(self, s);
+    if (status != CLI_OK)
         return status;
+
     c.d.selection.queue = s->rest[0];
     c.d.selection.target = s->rest[1];
     return run_redrive(self, &c, no_wait);
@@ -634,12 +650,15 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     bool yes = false;
     struct cli_option options[] = {YES_OPTION(yes), CHANGE_OPTIONS(c)};
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
-    if (status < 0 && !c.is_dry_run)
+    if (status == CLI_OK && !c.is_dry_run)
         status = deletion_confirm(self, &c.d.session.target, yes, "%s dead letters of queue %s",
                                   c.selects_all ? "all" : "the selected", c.d.session.rest[0]);
-    if (status < 0)
+    if (status == CLI_OK)
         status = begin_change(self, &c);
-    return status >= 0 ? status : finish_scan(self, &c, c.is_dry_run ? "would purge" : "purged");
+    if (status != CLI_OK)
+        return status;
+
+    return finish_scan(self, &c, c.is_dry_run ? "would purge" : "purged");
 }
 
 /* ---- edit ---- */
@@ -781,8 +800,10 @@ static int send_edit(const struct cli_command *self, struct edit *e)
         status = cli_call(s, "editDeadLetter", json_incref(arguments), &result);
     json_decref(arguments);
     bool has_arrived = status == 0 && await_arrival(e);
-    if ((status = session_end(self, s, status, result)) >= 0)
+    status = session_end(self, s, status, result);
+    if (status != CLI_OK)
         return status;
+
     cli_line(stdout,
              has_arrived ? "edited dead letter %s and moved it from %s to %s"
                          : "edited dead letter %s; it stays in %s until %s can take it",
@@ -820,9 +841,9 @@ static int edit(const struct cli_command *self, int argc, char **argv)
         HOLDER_OPTIONS(e.d),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, 2);
-    if (status < 0)
+    if (status == CLI_OK)
         status = check_edit(self, &e) ? session_open_for_messages(self, s) : CLI_USAGE;
-    if (status < 0)
+    if (status == CLI_OK)
         status = send_edit(self, &e);
     encoding_close(&e.encoding);
     free(e.headers);

@@ -28,8 +28,9 @@ static int create(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     json_t *definition = json_pack("{ss ss* sb sb sb ss* ss*}", "type", type, "alternate", alternate,
                                    "internal", is_internal, "auto_delete", auto_delete, "delayed", is_delayed,
                                    "hash_header", hash_header, "hash_property", hash_property);
@@ -101,8 +102,11 @@ static int delete_exchange(const struct cli_command *self, int argc, char **argv
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
+    if (status == CLI_OK)
+        status = deletion_open(self, &s, &d);
+    if (status != CLI_OK)
         return status;
+
     return deletion_end(self, &s, &d,
                         flotilla_exchange_delete(s.client, s.rest[0], if_unused ? FLOTILLA_IF_UNUSED : 0,
                                                  session_timeout(&s), CLI_ERROR(s)));
@@ -113,14 +117,17 @@ static int change_binding(const struct cli_command *self, struct cli_session *s,
 {
     bool binds = strcmp(self->name, "exchange bind") == 0;
     int status = cli_open(self, s);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     /* As in AMQP, the node lets an unbind succeed although the exchange does not exist. */
     int rc = binds ? 0 : cli_call(s, "getExchange", session_arguments(s, "exchange", json_object()), NULL);
     if (rc != FLOTILLA_ERR_UNKNOWN_EXCHANGE)
         rc = (binds ? flotilla_bind : flotilla_unbind)(s->client, binding, session_timeout(s), CLI_ERROR(*s));
-    if ((status = session_end(self, s, rc, NULL)) >= 0)
+    status = session_end(self, s, rc, NULL);
+    if (status != CLI_OK)
         return status;
+
     cli_line(stdout, binds ? "bound %s to %s" : "unbound %s from %s", binding->destination,
              binding->exchange);
     return CLI_OK;
@@ -141,7 +148,7 @@ static int bind_or_unbind(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 2, &s.rest_count, 2);
-    if (status < 0) {
+    if (status == CLI_OK) {
         binding.exchange = s.rest[0];
         binding.destination = s.rest[1];
         binding.to_exchange = to_exchange;

@@ -122,8 +122,9 @@ static int set(const struct cli_command *self, int argc, char **argv)
     if (has_excluded_option(self, argc, argv))
         return CLI_USAGE;
     int status = cli_begin(self, &s, o.options, o.count + CLI_COUNT(others), argc, argv, 2, 2);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     char targets[POLICY_TARGETS_SIZE];
     json_t *settings = given_settings(&o, alternate);
     apply_to = apply_to != NULL ? apply_to : policy_targets_text(default_targets(settings), targets);
@@ -131,7 +132,7 @@ static int set(const struct cli_command *self, int argc, char **argv)
                                    json_sprintf("%" PRId64, priority), "apply-to", apply_to);
     json_object_update(properties, settings);
     status = removals_confirm(self, &s, removals_change(&s, "create", kind_of(is_operator), properties), yes);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         json_decref(settings);
         return status;
     }
@@ -228,8 +229,10 @@ static int describe(const struct cli_command *self, int argc, char **argv)
     bool is_operator = false;
     const struct cli_option options[] = {OPERATOR_OPTION(is_operator), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status
-                       : cli_finish_operation(self, &s, &get_policy, policy_arguments(&s, is_operator));
+    if (status != CLI_OK)
+        return status;
+
+    return cli_finish_operation(self, &s, &get_policy, policy_arguments(&s, is_operator));
 }
 
 static int delete_policy(const struct cli_command *self, int argc, char **argv)
@@ -240,10 +243,13 @@ static int delete_policy(const struct cli_command *self, int argc, char **argv)
     const struct cli_option options[] = {OPERATOR_OPTION(is_operator), DELETION_OPTIONS(d),
                                          QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0 ||
-        (status = removals_confirm(self, &s, removals_change(&s, "delete", kind_of(is_operator), NULL),
-                                   d.yes)) >= 0)
+    if (status == CLI_OK)
+        status = deletion_open(self, &s, &d);
+    if (status == CLI_OK)
+        status = removals_confirm(self, &s, removals_change(&s, "delete", kind_of(is_operator), NULL), d.yes);
+    if (status != CLI_OK)
         return status;
+
     json_t *arguments = session_arguments(&s, "policy", json_pack("{sb}", "operator", is_operator));
     return deletion_end(self, &s, &d, cli_call(&s, "deletePolicy", arguments, NULL));
 }

@@ -52,7 +52,7 @@ static int parse_options(const struct cli_command *self, struct cli_session *s, 
                          int argc, char **argv)
 {
     int status = cli_parse(self, o->options, o->count, argc, argv, &s->rest, 1, &s->rest_count, 1);
-    for (size_t i = 0; status < 0 && i < o->labels.count; i++) {
+    for (size_t i = 0; status == CLI_OK && i < o->labels.count; i++) {
         const char *label = o->labels.items[i];
         size_t key_size = strcspn(label, "=");
         if (i == LABELS_MAX || key_size > LABEL_KEY_MAX || label[key_size] != '=') {
@@ -131,11 +131,11 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct setting_options o = {0};
     add_options(&o, true, others, CLI_COUNT(others));
     int status = parse_options(self, &s, &o, argc, argv);
-    json_t *settings = status < 0 ? given_settings(&o) : NULL;
+    json_t *settings = status == CLI_OK ? given_settings(&o) : NULL;
     cli_list_free(&o.labels);
-    if (status < 0)
+    if (status == CLI_OK)
         status = from == NULL || add_start(self, &settings, from) ? cli_open(self, &s) : CLI_USAGE;
-    if (status < 0)
+    if (status == CLI_OK)
         return session_create(self, &s, "putQueue", settings_arguments(&s, settings), if_not_exists);
     json_decref(settings);
     return status;
@@ -153,10 +153,10 @@ static int change(const struct cli_command *self, struct cli_session *s, json_t 
 {
     const struct cli_operation operation = {"alterQueue", .text = text, .print = print_on_failure};
     int status = cli_open(self, s);
-    if (status < 0 && yes != NULL)
+    if (status == CLI_OK && yes != NULL)
         status =
             removals_confirm(self, s, removals_change(s, "change", "queue", json_incref(settings)), *yes);
-    if (status < 0)
+    if (status == CLI_OK)
         return cli_finish_operation(self, s, &operation, settings_arguments(s, settings));
     json_decref(settings);
     return status;
@@ -199,7 +199,10 @@ static int alter_replicas(const struct cli_command *self, struct cli_placed *pla
         return CLI_USAGE;
     }
     int status = cli_open(self, placed->session);
-    return status >= 0 ? status : cli_placed_end(self, placed, cli_placed_set_factor(placed, replicas));
+    if (status != CLI_OK)
+        return status;
+
+    return cli_placed_end(self, placed, cli_placed_set_factor(placed, replicas));
 }
 
 static int alter(const struct cli_command *self, int argc, char **argv)
@@ -222,7 +225,7 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     if (has_fixed_option(self, argc, argv))
         return CLI_USAGE;
     int status = parse_options(self, &s, &o, argc, argv);
-    if (status < 0)
+    if (status == CLI_OK)
         status = replicas != 0 ? alter_replicas(self, &placed, replicas, &o, &reset)
                                : alter_settings(self, &s, &o, &reset, yes);
     cli_list_free(&reset);
@@ -236,8 +239,9 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
     struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
     bool pauses = strcmp(self->name, "queue pause") == 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     return change(self, &s, json_pack("{ss?}", "paused", pauses ? "true" : NULL),
                   pauses ? "paused %s" : "resumed %s", NULL);
 }
@@ -253,15 +257,20 @@ static int purge(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0)
+    if (status == CLI_OK)
         status = deletion_confirm(self, &s.target, yes, "the messages of queue %s", s.rest[0]);
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
+
     json_t *result;
     json_t *arguments = json_pack("{sb}", "delayed", includes_delayed);
     status = cli_call(&s, "purgeQueue", session_arguments(&s, "queue", arguments), &result);
-    if ((status = session_end(self, &s, status, result)) >= 0)
+    status = session_end(self, &s, status, result);
+    if (status != CLI_OK)
         return status;
+
     char text[32];
     uint64_t count = (uint64_t)cli_member_integer(result, "count");
     cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
@@ -302,22 +311,25 @@ static int seek(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0 && (partition < 0 || to == NULL)) {
+    if (status == CLI_OK && (partition < 0 || to == NULL)) {
         cli_error(self, "give --partition and --to; `flotilla queue describe` shows the positions");
         return CLI_USAGE;
     }
-    if (status < 0)
+    if (status == CLI_OK)
         status = position_parse(self, "--to", to, &start, &offset) ? cli_open(self, &s) : CLI_USAGE;
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     json_t *result = NULL;
     if ((status = resolve(&s, partition, start, &offset)) == 0) {
         json_t *target =
             json_pack("{sI sI}", "partition", (json_int_t)partition, "offset", (json_int_t)offset);
         status = cli_call(&s, "seekQueue", session_arguments(&s, "queue", target), &result);
     }
-    if ((status = session_end(self, &s, status, result)) >= 0)
+    status = session_end(self, &s, status, result);
+    if (status != CLI_OK)
         return status;
+
     cli_line(stdout, "%s continues at offset %" PRId64 " of partition %" PRId64, s.rest[0],
              cli_member_integer(result, "offset"), partition);
     json_decref(result);
@@ -340,8 +352,11 @@ static int delete_queue(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     unsigned conditions = (if_unused ? FLOTILLA_IF_UNUSED : 0u) | (if_empty ? FLOTILLA_IF_EMPTY : 0u);
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
+    if (status == CLI_OK)
+        status = deletion_open(self, &s, &d);
+    if (status != CLI_OK)
         return status;
+
     return deletion_end(
         self, &s, &d,
         flotilla_queue_delete(s.client, s.rest[0], conditions, session_timeout(&s), CLI_ERROR(s)));

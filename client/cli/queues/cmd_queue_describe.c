@@ -120,8 +120,9 @@ static int list_queues(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     const struct cli_operation list = {"listQueues", .is_paged = true, .columns = queue_columns,
                                        .print = no_counts ? print_hint : print_count_hints};
     return cli_finish_operation(self, &s, &list,
@@ -308,8 +309,9 @@ static int describe_queue(const struct cli_command *self, int argc, char **argv)
     bool all = false;
     const struct cli_option options[] = {ALL_SETTINGS_OPTION(all), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     json_t *q, *consumers = NULL;
     status = cli_call(&s, "getQueue", session_arguments(&s, "queue", json_object()), &q);
     /* The description is complete without the table, so a failure only omits it. */
@@ -317,8 +319,10 @@ static int describe_queue(const struct cli_command *self, int argc, char **argv)
                            cli_member_is_true(q, "stream")))
         cli_call(&s, "listConsumers",
                  session_arguments(&s, "queue", json_pack("{si}", "limit", CONSUMERS_SHOWN)), &consumers);
-    if ((status = session_end(self, &s, status, q)) >= 0)
+    status = session_end(self, &s, status, q);
+    if (status != CLI_OK)
         return status;
+
     print_description(q, consumers);
     putchar('\n');
     settings_print_queue(q, all);

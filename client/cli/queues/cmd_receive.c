@@ -129,12 +129,13 @@ static int receive(const struct cli_command *self, int argc, char **argv)
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 1, &s->rest_count, 1);
     if (r.count < 0)
         r.count = r.follows ? 0 : 1;
-    if (status < 0)
+    if (status == CLI_OK)
         status = parse_outcome(self, &r, outcome) ? session_open_for_messages(self, s) : CLI_USAGE;
-    if (status < 0)
+    if (status == CLI_OK)
         status = cli_end(self, s, receive_messages(&r));
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (r.received > 0 || interrupt_count() > 0 || ferror(stdout))
         return CLI_OK;
     char waited[DISPLAY_TEXT_SIZE];
@@ -182,18 +183,19 @@ static int peek(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0)
+    if (status == CLI_OK)
         status = session_open_for_messages(self, &s);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     uint64_t count = 0;
     selection.queue = s.rest[0];
     status = cli_end(self, &s, scan_print(&s, &selection, &listing, &count));
-    if (status < 0 && count == 0 && !s.target.json && !listing.follows)
+    if (status == CLI_OK && count == 0 && !s.target.json && !listing.follows)
         cli_line(listing.exports ? stderr : stdout, "%s has no %smessages", s.rest[0],
                  selection.id != NULL || selection.filter != NULL || selection.search != NULL ? "matching "
                                                                                               : "");
-    return status >= 0 ? status : CLI_OK;
+    return status;
 }
 
 const struct cli_command receive_commands[] = {

@@ -251,11 +251,11 @@ static int run_sending(const struct cli_command *self, struct sending *c, const 
 {
     struct cli_session *s = &c->session;
     int status = cli_parse(self, options, count, argc, argv, &s->rest, 1, &s->rest_count, argc);
-    if (status < 0 && !prepare(self, &c->options, s->rest_count - 1, &c->message))
+    if (status == CLI_OK && !prepare(self, &c->options, s->rest_count - 1, &c->message))
         status = CLI_USAGE;
-    if (status < 0)
+    if (status == CLI_OK)
         status = session_open_for_messages(self, s);
-    if (status < 0) {
+    if (status == CLI_OK) {
         c->message.mandatory = !c->allows_unroutable;
         int result = begin_encoding(s, &c->options.encoding, &c->message);
         if (result == 0)
@@ -267,7 +267,7 @@ static int run_sending(const struct cli_command *self, struct sending *c, const 
     free((void *)c->message.headers);
     encoding_close(&c->options.encoding);
     cli_list_free(&c->options.headers);
-    return interrupt_count() > 0 ? CLI_INTERRUPTED : status >= 0 ? status : CLI_OK;
+    return interrupt_count() > 0 ? CLI_INTERRUPTED : status;
 }
 
 static int send_to_queue(const struct cli_command *self, int argc, char **argv)
@@ -344,10 +344,10 @@ static int request(const struct cli_command *self, int argc, char **argv)
     struct flotilla_outgoing message = FLOTILLA_OUTGOING();
     const struct flotilla_message *reply = NULL;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 2);
-    if (status < 0)
+    if (status == CLI_OK)
         status =
             prepare(self, &o, s.rest_count - 1, &message) ? session_open_for_messages(self, &s) : CLI_USAGE;
-    if (status < 0) {
+    if (status == CLI_OK) {
         if (s.rest_count == 1 && o.file == NULL && cli_is_terminal(stdin))
             cli_hint("enter the request; press Ctrl-D to send it");
         int result = call(&s, exchange, &o, &message, &reply);
@@ -361,7 +361,7 @@ static int request(const struct cli_command *self, int argc, char **argv)
     flotilla_result_free(reply);
     free((void *)message.headers);
     cli_list_free(&o.headers);
-    return status >= 0 ? status : CLI_OK;
+    return status;
 }
 
 const struct cli_command send_commands[] = {

@@ -12,10 +12,12 @@ static int create(const struct cli_command *self, int argc, char **argv)
                                    IF_NOT_EXISTS_OPTION(if_not_exists),
                                    CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status
-                       : session_create(self, &s, "putVhost",
-                                        json_pack("{ss ss*}", "vhost", s.rest[0], "default_queue_type", type),
-                                        if_not_exists);
+    if (status != CLI_OK)
+        return status;
+
+    return session_create(self, &s, "putVhost",
+                          json_pack("{ss ss*}", "vhost", s.rest[0], "default_queue_type", type),
+                          if_not_exists);
 }
 
 static const struct cli_column columns[] = {
@@ -28,8 +30,11 @@ static int delete_vhost(const struct cli_command *self, int argc, char **argv)
     struct deletion d = {.kind = "vhost", .missing = FLOTILLA_ERR_UNKNOWN_VHOST};
     struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
+    if (status == CLI_OK)
+        status = deletion_open(self, &s, &d);
+    if (status != CLI_OK)
         return status;
+
     return deletion_end(self, &s, &d,
                         flotilla_vhost_delete(s.client, s.rest[0], session_timeout(&s), CLI_ERROR(s)));
 }

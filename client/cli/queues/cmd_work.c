@@ -231,7 +231,7 @@ static int connect_patiently(const struct cli_command *self, struct cli_session 
     s->client =
         cli_set(self, options, "request.timeout.ms", "5000") ? cli_connect(self, &s->target, options) : NULL;
     flotilla_options_destroy(options);
-    return s->client != NULL ? -1 : CLI_USAGE;
+    return s->client != NULL ? CLI_OK : CLI_USAGE;
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
@@ -251,11 +251,14 @@ static int run(const struct cli_command *self, int argc, char **argv)
         QUEUE_TARGET_OPTIONS(s->target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, argc);
-    if (status < 0)
+    if (status == CLI_OK)
         status = connect_patiently(self, s);
-    if (status < 0)
+    if (status == CLI_OK)
         status = cli_end(self, s, serve(&w));
-    return status >= 0 ? status : interrupt_count() > 1 ? CLI_INTERRUPTED : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+
+    return interrupt_count() > 1 ? CLI_INTERRUPTED : CLI_OK;
 }
 
 #define EXIT_STATUS_HELP                                                                                     \

@@ -18,7 +18,7 @@ static int receiver_timeout(const struct cli_session *s)
 int session_open_for_messages(const struct cli_command *command, struct cli_session *s)
 {
     s->client = cli_connect(command, &s->target, NULL);
-    return s->client != NULL ? -1 : CLI_USAGE;
+    return s->client != NULL ? CLI_OK : CLI_USAGE;
 }
 
 int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max_messages, int64_t lease_ms,
@@ -68,18 +68,19 @@ int session_run_operation(const struct cli_command *self, int argc, char **argv)
     const struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
     int count = self->operation->arguments[0] != NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, count, count);
-    return status >= 0
-               ? status
-               : cli_finish_operation(self, &s, self->operation, session_arguments(&s, NULL, json_object()));
+    if (status != CLI_OK)
+        return status;
+
+    return cli_finish_operation(self, &s, self->operation, session_arguments(&s, NULL, json_object()));
 }
 
 int session_end(const struct cli_command *command, struct cli_session *s, int status, json_t *result)
 {
     int failure = cli_end(command, s, status);
-    if (failure >= 0 || !s->target.json)
+    if (failure != CLI_OK || !s->target.json)
         return failure;
     cli_print_json(result != NULL ? result : json_object());
-    return CLI_OK;
+    return CLI_DONE;
 }
 
 int session_create(const struct cli_command *command, struct cli_session *s, const char *operation,
@@ -91,8 +92,10 @@ int session_create(const struct cli_command *command, struct cli_session *s, con
         status = 0;
         result = json_pack("{sb}", "created", false);
     }
-    if ((status = session_end(command, s, status, result)) >= 0)
+    status = session_end(command, s, status, result);
+    if (status != CLI_OK)
         return status;
+
     cli_line(stdout, cli_member_is_true(result, "created") ? "created %s" : "%s already exists", s->rest[0]);
     if (cli_member_is_true(result, "awaits_bucket"))
         cli_error(command,

@@ -39,7 +39,8 @@ int session_run_operation(const struct cli_command *self, int argc, char **argv)
 int session_create(const struct cli_command *command, struct cli_session *s, const char *operation,
                    json_t *arguments, bool if_not_exists);
 /* Works like cli_end with an operation's status and result, which it takes over. With --json, it prints the
- * result. Returns -1 if the caller must print and release the result, or else the exit status. */
+ * result. Returns CLI_OK if the caller must print and release the result, or else a status that ends the
+ * command. */
 int session_end(const struct cli_command *command, struct cli_session *s, int status, json_t *result);
 
 /* Reads a body from a file, or from standard input for "-". Returns 0, or an error that is explained in

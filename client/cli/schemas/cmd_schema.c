@@ -21,9 +21,9 @@ static int begin_with_file(const struct cli_command *self, struct cli_session *s
                            const struct cli_option *options, size_t count, int argc, char **argv)
 {
     int status = cli_parse(self, options, count, argc, argv, &s->rest, 1, &s->rest_count, 1);
-    if (status < 0)
+    if (status == CLI_OK)
         status = schema_file_read(self, file);
-    return status < 0 ? cli_open(self, s) : status;
+    return status == CLI_OK ? cli_open(self, s) : status;
 }
 
 /* Returns the arguments of registerSchema and checkSchema, or NULL if a string is not UTF-8. */
@@ -69,8 +69,9 @@ static int submit(const struct cli_command *self, struct cli_session *s, const s
     int status = cli_end(self, s, rc);
     print_problems(stderr, verdict);
     json_decref(verdict);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     s->target.json ? cli_print_json(json_incref(version)) : print_version(stdout, "registered as ", version);
     json_decref(version);
     return CLI_OK;
@@ -82,7 +83,7 @@ static int register_schema(const struct cli_command *self, int argc, char **argv
     struct schema_file file = {0};
     struct cli_option options[] = {SCHEMA_FILE_OPTIONS(file), CLI_TARGET_OPTIONS(s.target)};
     int status = begin_with_file(self, &s, &file, options, CLI_COUNT(options), argc, argv);
-    if (status < 0)
+    if (status == CLI_OK)
         status = submit(self, &s, &file.schema);
     schema_file_close(&file);
     return status;
@@ -95,8 +96,9 @@ static int compare(const struct cli_command *self, struct cli_session *s,
     if (version > 0)
         json_object_set_new(arguments, "version", json_integer(version));
     int status = cli_end(self, s, cli_call(s, "checkSchema", arguments, &verdict));
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     bool is_compatible = cli_member_is_true(verdict, "compatible");
     if (s->target.json) {
         cli_print_json(json_incref(verdict));
@@ -124,7 +126,7 @@ static int check(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = begin_with_file(self, &s, &file, options, CLI_COUNT(options), argc, argv);
-    if (status < 0)
+    if (status == CLI_OK)
         status = compare(self, &s, &file.schema, version);
     schema_file_close(&file);
     return status;
@@ -148,9 +150,11 @@ static int list_schemas(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && s.rest_count > 0 && prefix != NULL)
+    if (status == CLI_OK && s.rest_count > 0 && prefix != NULL)
         return usage_error(self, "give a subject or --prefix, not both");
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
 
     const struct cli_column columns[] = {
@@ -213,9 +217,11 @@ static int show(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && (id > 0 ? s.rest_count > 0 || version > 0 : s.rest_count == 0))
+    if (status == CLI_OK && (id > 0 ? s.rest_count > 0 || version > 0 : s.rest_count == 0))
         return usage_error(self, "give either a subject, with an optional --version, or --id");
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
 
     const struct cli_operation get = {
@@ -257,9 +263,11 @@ static int config(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0 && level != NULL && mode != NULL)
+    if (status == CLI_OK && level != NULL && mode != NULL)
         return usage_error(self, "set --compatibility and --mode with separate commands");
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
 
     bool changes = level != NULL || mode != NULL;
@@ -287,22 +295,27 @@ static int delete_schema(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     char what[48] = "subject";
     if (version > 0)
         snprintf(what, sizeof(what), "version %d of", (int)version);
     status =
         deletion_confirm(self, &s.target, d.yes, "%s %s%s", what, s.rest[0], permanent ? " permanently" : "");
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status == CLI_OK)
+        status = cli_open(self, &s);
+    if (status != CLI_OK)
         return status;
 
     json_t *arguments = json_pack("{ss so* sb}", "subject", s.rest[0], "version",
                                   version > 0 ? json_integer(version) : NULL, "permanent", permanent);
     int rc = cli_call(&s, "deleteSchema", arguments, NULL);
     bool is_missing = rc == FLOTILLA_ERR_UNKNOWN_SCHEMA;
-    if ((status = cli_end(self, &s, is_missing && d.if_exists ? 0 : rc)) >= 0)
+    status = cli_end(self, &s, is_missing && d.if_exists ? 0 : rc);
+    if (status != CLI_OK)
         return status;
+
     if (s.target.json)
         cli_print_json(json_object());
     else if (is_missing)

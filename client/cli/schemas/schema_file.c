@@ -141,7 +141,7 @@ int schema_file_read(const struct cli_command *command, struct schema_file *f)
         return CLI_FAILED;
     if (f->schema.format == NULL)
         f->schema.format = detect_format(command, f);
-    return f->schema.format != NULL ? -1 : CLI_FAILED;
+    return f->schema.format != NULL ? CLI_OK : CLI_FAILED;
 }
 
 void schema_file_close(struct schema_file *f)

@@ -24,7 +24,7 @@ struct schema_file {
      "resolve a type name, import or $ref to version N of a subject, or to its latest; repeatable", 0, 0}
 /* clang-format on */
 
-/* Returns -1 to continue, or an exit status after printing an error. */
+/* Returns CLI_OK to continue, or an exit status after printing an error. */
 int schema_file_read(const struct cli_command *command, struct schema_file *f);
 /* Frees the options and the schema, whether or not it was read. */
 void schema_file_close(struct schema_file *f);

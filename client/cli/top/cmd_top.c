@@ -106,18 +106,19 @@ static int run(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &t.session.rest, 0,
                            &t.session.rest_count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     t.redraws = t.count != 1 && cli_is_terminal(stdout) && !cli_is_dumb_terminal();
     if (t.redraws) { /* A single write for each frame avoids flicker. */
         setvbuf(stdout, frame_buffer, _IOFBF, sizeof(frame_buffer));
     }
     status = cli_open(self, &t.session);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = cli_end(self, &t.session, watch(&t));
     }
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 const struct cli_command top_commands[] = {

@@ -696,9 +696,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL, reason[256];
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, INT32_MAX);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (format_check(c.format, reason, sizeof(reason)) != NULL) {
         cli_error(self, "--format: %s", reason);
         cli_list_free(&settings);

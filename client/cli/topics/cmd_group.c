@@ -49,13 +49,14 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
     };
     json_t *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = cli_end(
             self, &s, group_list_fetch(s.client, !no_counts, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
     }
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     s.target.json ? cli_print_json(json_incref(list)) : print_groups(list, !no_counts);
     json_decref(list);
     return CLI_OK;
@@ -195,7 +196,11 @@ static int members(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status : cli_finish_operation(self, &s, &get, json_pack("{sb}", "skip_lag", true));
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return cli_finish_operation(self, &s, &get, json_pack("{sb}", "skip_lag", true));
 }
 
 /* ---- reset ---- */
@@ -257,9 +262,10 @@ static int move_offsets(const struct cli_command *self, struct cli_session *s, c
                  group, group);
     }
     int status = cli_end(self, s, rc);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (s->target.json) {
         cli_print_json(json_incref(result));
     } else {
@@ -294,10 +300,10 @@ static int reset(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = check_reset(self, &r) ? cli_open(self, &s) : CLI_USAGE;
     }
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = move_offsets(self, &s, &r);
     }
     cli_list_free(&r.topics);
@@ -323,15 +329,19 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     d.effect = topic != NULL ? "'s offsets for one topic" : " and its offsets";
-    if (status < 0 && deletion_asks(d.yes)) {
+    if (status == CLI_OK && deletion_asks(d.yes)) {
         status = deletion_name_queues(
             self, &s,
             &(struct affected_queues){topic, s.rest[0],
                                       "belongs to this group, and is deleted with its messages"});
     }
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
+    if (status == CLI_OK) {
+        status = deletion_open(self, &s, &d);
+    }
+    if (status != CLI_OK) {
         return status;
     }
+
     return deletion_end(
         self, &s, &d,
         cli_call(&s, "deleteGroup", json_pack("{ss ss*}", "group", s.rest[0], "topic", topic), NULL));

@@ -477,9 +477,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, INT32_MAX);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     p.values = rest + 1;
     p.value_count = (size_t)count - 1;
     p.json = target.json;

@@ -90,9 +90,10 @@ static int finish_creation(const struct cli_command *self, struct cli_session *s
     int rc = cli_call(s, "createTopic", arguments, &topic);
     bool exists = if_not_exists && rc == FLOTILLA_ERR_TOPIC_EXISTS;
     int status = cli_end(self, s, exists ? 0 : rc);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (cli_member_integer(topic, "replicas") == 2) {
         warn_about_two_replicas(s->rest[0]);
     } else if (asks_for_two && !exists) {
@@ -129,11 +130,12 @@ static int create(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    json_t *settings = status < 0 ? parse_settings(self, &config, NULL) : NULL, *nodes = NULL;
+    json_t *settings = status == CLI_OK ? parse_settings(self, &config, NULL) : NULL, *nodes = NULL;
     cli_list_free(&config);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (assignment != NULL && (partitions != 0 || replicas != 0)) {
         cli_error(self, "--assignment determines --partitions and --replicas; leave those out");
     } else if (settings != NULL &&
@@ -213,17 +215,20 @@ static int list_topics(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     int rc =
         no_counts || s.target.json
             ? cli_call_all(&s, "listTopics",
                            json_pack("{sb sb}", "hide_internal", !all, "figures", !no_counts), &usage.list)
             : sample(&s, all, sample_ms, &usage);
-    if ((status = cli_end(self, &s, rc)) >= 0) {
+    status = cli_end(self, &s, rc);
+    if (status != CLI_OK) {
         return status;
     }
+
     if (s.target.json) {
         cli_print_json(json_incref(usage.list));
     } else {
@@ -390,14 +395,17 @@ static int describe(const struct cli_command *self, int argc, char **argv)
     bool all = false;
     struct cli_option options[] = {ALL_SETTINGS_OPTION(all), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *topic;
     status = cli_call(&s, "getTopic", json_pack("{ss sb}", "topic", s.rest[0], "figures", true), &topic);
-    if ((status = session_end(self, &s, status, topic)) >= 0) {
+    status = session_end(self, &s, status, topic);
+    if (status != CLI_OK) {
         return status;
     }
+
     print_description(topic, all);
     json_decref(topic);
     return CLI_OK;
@@ -423,7 +431,7 @@ static void withdraw_old_confirmation(json_t *settings)
     }
 }
 
-/* Returns -1 if the caller should report success, or else an exit status. The settings change first, because
+/* Returns CLI_OK if the caller should report success. The settings change first, because
  * a lower min.insync.replicas may allow the replication factor. */
 static int apply_all(const struct cli_command *self, struct cli_placed *placed, const struct alteration *a)
 {
@@ -453,7 +461,9 @@ static int apply_all(const struct cli_command *self, struct cli_placed *placed, 
     if (rc == 0 && a->replicas == 2) {
         warn_about_two_replicas(placed->session->rest[0]);
     }
-    return cli_placed_end(self, placed, rc);
+
+    int status = cli_placed_end(self, placed, rc);
+    return status == CLI_OK ? CLI_DONE : status;
 }
 
 static int alter(const struct cli_command *self, int argc, char **argv)
@@ -472,14 +482,15 @@ static int alter(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = apply_all(self, &placed, &a);
     }
     cli_list_free(&a.config);
     cli_list_free(&a.reset);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     printf(s.target.json ? "{}\n" : "altered %s\n", s.rest[0]);
     return CLI_OK;
 }
@@ -495,16 +506,20 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
                                    DELETION_OPTIONS(d),
                                    CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0 && deletion_asks(d.yes)) {
+    if (status == CLI_OK && deletion_asks(d.yes)) {
         status = deletion_name_queues(
             self, &s,
             &(struct affected_queues){
                 s.rest[0], .effect = discards ? "reads this topic, and is deleted with its messages"
                                               : "reads this topic, and is deleted if it is empty"});
     }
-    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
+    if (status == CLI_OK) {
+        status = deletion_open(self, &s, &d);
+    }
+    if (status != CLI_OK) {
         return status;
     }
+
     json_t *arguments = json_pack("{ss sb}", "topic", s.rest[0], "discard_messages", discards);
     return deletion_end(self, &s, &d, cli_call(&s, "deleteTopic", arguments, NULL));
 }

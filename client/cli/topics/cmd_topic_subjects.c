@@ -19,7 +19,10 @@ static int subjects(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     const struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 2);
-    return status >= 0 ? status : cli_finish_operation(self, &s, &list_subjects, json_object());
+    if (status != CLI_OK)
+        return status;
+
+    return cli_finish_operation(self, &s, &list_subjects, json_object());
 }
 
 static void print_value(const json_t *result)
@@ -46,7 +49,7 @@ static void print_purged(const json_t *result)
 static int finish_deletion(const struct cli_command *self, struct cli_session *s, int status,
                            const struct cli_operation *operation, const char *name, int64_t value)
 {
-    if (status < 0)
+    if (status == CLI_OK)
         return cli_finish_operation(self, s, operation, json_pack("{sI}", name, (json_int_t)value));
     cli_end(self, s, 0);
     return status;
@@ -65,8 +68,9 @@ static int purge(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 2, 2);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     status = deletion_confirm(self, &s.target, yes, "the records of %s in topic %s", s.rest[1], s.rest[0]);
     return finish_deletion(self, &s, status, &operation, "keep", keep);
 }
@@ -85,8 +89,9 @@ static int delete_record(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (offset < 0)
         cli_error(self, "give the record's --offset");
     status = offset < 0 ? CLI_USAGE

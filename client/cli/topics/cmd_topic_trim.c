@@ -60,7 +60,7 @@ static void print_table(const struct trim *t, const json_t *result)
 }
 
 /* Asks, and then trims to the offsets of the dry run `plan`, which spares the records that have arrived
- * meanwhile. Returns -1 after success, or an exit status. */
+ * meanwhile. Returns CLI_OK after success, or an exit status. */
 static int confirm_and_apply(const struct cli_command *self, struct trim *t, json_t *plan)
 {
     struct cli_session *s = &t->session;
@@ -68,16 +68,17 @@ static int confirm_and_apply(const struct cli_command *self, struct trim *t, jso
         s->rest[0], .effect = "reads this topic, and loses those of the records that it has not settled"};
     const json_t *row;
     int64_t total = total_of(plan);
-    int status = total > 0 ? deletion_name_queues(self, s, &queues) : -1;
-    if (status < 0 && total > 0) {
+    int status = total > 0 ? deletion_name_queues(self, s, &queues) : CLI_OK;
+    if (status == CLI_OK && total > 0) {
         status = deletion_confirm(self, &s->target, t->yes, "%" PRId64 " record%s of topic %s", total,
                                   total == 1 ? "" : "s", s->rest[0]);
     }
-    for (size_t i = 0; status < 0 && (row = json_array_get(cli_member(plan, "partitions"), i)) != NULL; i++) {
+    for (size_t i = 0; status == CLI_OK && (row = json_array_get(cli_member(plan, "partitions"), i)) != NULL;
+         i++) {
         int rc = flotilla_topic_trim(s->client, s->rest[0], (int32_t)cli_member_integer(row, "partition"),
                                      cli_member_integer(row, "after"), (int)s->target.timeout_ms, NULL,
                                      CLI_ERROR(*s));
-        status = rc != 0 ? cli_failed(self, &s->target, rc, s->error) : -1;
+        status = rc != 0 ? cli_failed(self, &s->target, rc, s->error) : CLI_OK;
     }
     json_object_set_new(plan, "dry_run", json_false());
     return status;
@@ -92,6 +93,7 @@ static int trim(const struct cli_command *self, struct trim *t)
     if (status != CLI_OK) {
         return status;
     }
+
     if (t->before == FLOTILLA_START_OFFSET && t->partition < 0 && partitions > 1) {
         cli_error(self, "each of the %zu partitions has its own offsets: add --partition, or give a time",
                   partitions);
@@ -103,12 +105,12 @@ static int trim(const struct cli_command *self, struct trim *t)
     if (rc != 0) {
         return cli_failed(self, &s->target, rc, s->error);
     }
-    status = asks ? confirm_and_apply(self, t, result) : -1;
-    if (status < 0) {
+    status = asks ? confirm_and_apply(self, t, result) : CLI_OK;
+    if (status == CLI_OK) {
         s->target.json ? cli_print_json(json_incref(result)) : print_table(t, result);
     }
     json_decref(result);
-    return status < 0 ? CLI_OK : status;
+    return status;
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
@@ -124,9 +126,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(t.session.target),
     };
     int status = cli_begin(self, &t.session, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     status = CLI_USAGE;
     if (before == NULL) {
         cli_error(self, "give --before with an offset, a time such as -7d, or end");

@@ -60,13 +60,14 @@ static int list_transactions(const struct cli_command *self, int argc, char **ar
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = join_states(self, &selected, states, sizeof(states)) ? cli_open(self, &s) : CLI_USAGE;
     }
     cli_list_free(&selected);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     return cli_finish_operation(self, &s, &list,
                                 json_pack("{ss* so*}", "state", states[0] != 0 ? states : NULL, "min_age_ms",
                                           min_age_ms > 0 ? json_integer(min_age_ms) : NULL));
@@ -188,8 +189,7 @@ static int describe_topic(const struct cli_command *self, struct cli_session *s,
         print_open(self, s, items);
     }
     json_decref(items);
-    status = cli_end(self, s, rc);
-    return status >= 0 ? status : CLI_OK;
+    return cli_end(self, s, rc);
 }
 
 static int describe(const struct cli_command *self, int argc, char **argv)
@@ -204,17 +204,19 @@ static int describe(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (s.rest_count == 1 ? topic != NULL || partition >= 0 : topic == NULL) {
         cli_error(self, "pass either a transactional id, or --topic and optionally --partition");
         return CLI_USAGE;
     }
     status = cli_open(self, &s);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     return topic != NULL ? describe_topic(self, &s, topic, partition)
                          : cli_finish_operation(self, &s, &describe_id, json_object());
 }
@@ -276,9 +278,10 @@ static int force_abort(const struct cli_command *self, struct cli_session *s, co
         return CLI_FAILED;
     }
     int status = cli_end(self, s, force_in_partition(s, f));
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (s->target.json) {
         cli_print_json(json_object());
     } else {
@@ -322,12 +325,13 @@ static int abort_transaction(const struct cli_command *self, int argc, char **ar
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    if (status < 0) {
+    if (status == CLI_OK) {
         status = check_abort(self, s.rest_count == 1, &f) ? cli_open(self, &s) : CLI_USAGE;
     }
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     return s.rest_count == 1 ? cli_finish_operation(self, &s, &abort_id, json_object())
                              : force_abort(self, &s, &f);
 }

@@ -28,7 +28,7 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     char question[1024];
     va_list arguments;
     if (!deletion_asks(yes)) {
-        return -1;
+        return CLI_OK;
     }
     if (target != NULL && !cli_resolve(command, target)) {
         return CLI_USAGE;
@@ -39,7 +39,7 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     cli_line(stderr, "This deletes %s%s%s.", question, target != NULL ? " in the cluster at " : "",
              target != NULL ? cli_bootstrap(target) : "");
     if (deletion_continues()) {
-        return -1;
+        return CLI_OK;
     }
     cli_error(command, "nothing was deleted; --yes skips the question");
     return CLI_FAILED;
@@ -49,7 +49,7 @@ int deletion_confirm_notice(const struct cli_command *command, bool yes, const c
 {
     cli_line(stderr, "%s", notice);
     if (!deletion_asks(yes) || deletion_continues())
-        return -1;
+        return CLI_OK;
     cli_error(command, "nothing was changed; --yes skips the question");
     return CLI_FAILED;
 }
@@ -102,20 +102,25 @@ int deletion_open(const struct cli_command *command, struct cli_session *s, cons
 {
     int status = deletion_confirm(command, &s->target, d->yes, "%s %s%s", d->kind, s->rest[0],
                                   d->effect != NULL ? d->effect : "");
-    return status >= 0 ? status : cli_open(command, s);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return cli_open(command, s);
 }
 
 int deletion_end(const struct cli_command *command, struct cli_session *s, const struct deletion *d,
                  int status)
 {
     int failure = cli_end(command, s, d->if_exists && status == d->missing ? 0 : status);
-    if (failure >= 0) {
+    if (failure != CLI_OK) {
         return failure;
     }
+
     if (s->target.json) {
         cli_print_json(json_object());
     } else {
         cli_line(stdout, status == 0 ? "deleted %s" : "%s does not exist", s->rest[0]);
     }
-    return CLI_OK;
+    return CLI_DONE;
 }

@@ -24,7 +24,7 @@ bool deletion_asks(bool yes);
 /* Asks whether to continue, and returns true if the user enters yes. */
 bool deletion_continues(void);
 /* Asks the question if deletion_asks. If `target` is not NULL, the question also names its cluster. Returns
- * -1 to continue, or an exit status after printing why not. */
+ * CLI_OK to continue, or an exit status after printing why not. */
 int deletion_confirm(const struct cli_command *command, struct cli_target *target, bool yes,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
 
@@ -38,13 +38,13 @@ struct affected_queues {
     const char *effect;        /* Completes "The queue NAME". */
 };
 /* Prints a line for each such queue that the user may list, in all virtual hosts. The session need not be
- * open. Returns -1 to continue, or an exit status after printing an error. */
+ * open. Returns CLI_OK to continue, or an exit status after printing an error. */
 int deletion_name_queues(const struct cli_command *command, struct cli_session *s,
                          const struct affected_queues *a);
 
 /* Works like cli_open, but asks first. */
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d);
-/* Works like cli_end, but prints the result and always returns the exit status. */
+/* Works like cli_end, but prints the result, and returns CLI_DONE instead of CLI_OK. */
 int deletion_end(const struct cli_command *command, struct cli_session *s, const struct deletion *d,
                  int status);
 

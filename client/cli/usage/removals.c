@@ -62,7 +62,7 @@ bool removals_warn(struct cli_session *s, json_t *changes)
 int removals_ask(const struct cli_command *command, bool yes)
 {
     if (!deletion_asks(yes) || deletion_continues())
-        return -1;
+        return CLI_OK;
     cli_error(command, "nothing was changed; --yes skips the question");
     return CLI_FAILED;
 }
@@ -75,8 +75,8 @@ int removals_confirm(const struct cli_command *command, struct cli_session *s, j
         json_decref(changes);
         return cli_end(command, s, rc);
     }
-    int status = removals_warn(s, changes) ? removals_ask(command, yes) : -1;
-    if (status >= 0)
+    int status = removals_warn(s, changes) ? removals_ask(command, yes) : CLI_OK;
+    if (status != CLI_OK)
         (void)cli_end(command, s, 0);
     return status;
 }

@@ -11,11 +11,11 @@ json_t *removals_change(const struct cli_session *s, const char *action, const c
 /* Prints a warning for each queue that would lose messages, or may. Takes over `changes`, and needs an open
  * session. Returns true if it has printed one. */
 bool removals_warn(struct cli_session *s, json_t *changes);
-/* Asks whether to continue if deletion_asks. Returns -1 to continue, or an exit status after printing why
+/* Asks whether to continue if deletion_asks. Returns CLI_OK to continue, or an exit status after printing why
  * not.
  */
 int removals_ask(const struct cli_command *command, bool yes);
-/* Does both for a single change, and ends the session unless it returns -1. */
+/* Does both for a single change, and ends the session unless it returns CLI_OK. */
 int removals_confirm(const struct cli_command *command, struct cli_session *s, json_t *changes, bool yes);
 
 #endif

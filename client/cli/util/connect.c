@@ -367,7 +367,11 @@ int cli_begin(const struct cli_command *command, struct cli_session *s, const st
               size_t count, int argc, char **argv, int min_rest, int max_rest)
 {
     int status = cli_parse(command, options, count, argc, argv, &s->rest, min_rest, &s->rest_count, max_rest);
-    return status >= 0 ? status : cli_open(command, s);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return cli_open(command, s);
 }
 
 int cli_open(const struct cli_command *command, struct cli_session *s)
@@ -377,7 +381,7 @@ int cli_open(const struct cli_command *command, struct cli_session *s)
     s->client = cli_connect(command, &s->target, is_set ? admin : NULL);
     flotilla_options_destroy(admin);
     wait_begin(&s->target);
-    return s->client != NULL ? -1 : CLI_USAGE;
+    return s->client != NULL ? CLI_OK : CLI_USAGE;
 }
 
 int cli_end(const struct cli_command *command, struct cli_session *s, int status)
@@ -385,7 +389,7 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
     wait_end();
     flotilla_client_destroy(s->client);
     s->client = NULL;
-    status = status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
+    status = status != 0 ? cli_failed(command, &s->target, status, s->error) : CLI_OK;
     explicit_bzero(s->target.profile.password, sizeof(s->target.profile.password));
     return status;
 }

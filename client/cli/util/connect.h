@@ -75,9 +75,9 @@ extern const char cli_connection_help[];
  *     struct cli_session s = CLI_SESSION;
  *     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
  *     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
- *     if (status < 0)
+ *     if (status == CLI_OK)
  *         status = cli_end(self, &s, call(s.client, s.rest[0], timeout, CLI_ERROR(s)));
- *     if (status < 0)
+ *     if (status == CLI_OK)
  *         print_result(); */
 struct cli_session {
     struct cli_target target;
@@ -92,12 +92,12 @@ struct cli_session {
     }
 /* Expands to the error buffer and its size, which are the last two arguments of library calls. */
 #define CLI_ERROR(s) (s).error, sizeof((s).error)
-/* Parses the command line and creates the client. Returns -1 to continue, or an exit status. */
+/* Parses the command line and creates the client. Returns a status. */
 int cli_begin(const struct cli_command *command, struct cli_session *s, const struct cli_option *options,
               size_t count, int argc, char **argv, int min_rest, int max_rest);
 /* The second half of cli_begin, for a command that has work to do between cli_parse and the connection. */
 int cli_open(const struct cli_command *command, struct cli_session *s);
-/* Destroys the client. `status` is the result of the last library call. Returns -1 if it is 0; otherwise
+/* Destroys the client. `status` is the result of the last library call. Returns CLI_OK if it is 0; otherwise
  * prints the error and returns the exit status. */
 int cli_end(const struct cli_command *command, struct cli_session *s, int status);
 /* Checks that the topic exists, and that it has `partition` unless that is negative. Stores the partition

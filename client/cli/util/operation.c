@@ -176,8 +176,9 @@ int cli_finish_operation(const struct cli_command *self, struct cli_session *s,
     json_t *result;
     int status = cli_end(
         self, s, (operation->is_paged ? cli_call_all : cli_call)(s, operation->id, arguments, &result));
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (s->target.json)
         cli_print_json(json_incref(result));
     else
@@ -194,5 +195,8 @@ int cli_run_operation(const struct cli_command *self, int argc, char **argv)
     while (count < CLI_OPERATION_ARGUMENTS_MAX && self->operation->arguments[count] != NULL)
         count++;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, count, count);
-    return status >= 0 ? status : cli_finish_operation(self, &s, self->operation, json_object());
+    if (status != CLI_OK)
+        return status;
+
+    return cli_finish_operation(self, &s, self->operation, json_object());
 }

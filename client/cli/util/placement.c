@@ -193,6 +193,5 @@ int cli_placed_end(const struct cli_command *command, struct cli_placed *placed,
     else if (status == 0)
         cli_print_table(cli_member(placed->placement, "items"), columns);
     json_decref(placed->placement);
-    status = cli_end(command, placed->session, status);
-    return status < 0 ? CLI_OK : status;
+    return cli_end(command, placed->session, status);
 }

@@ -46,7 +46,7 @@ struct cli_placed {
  * a library error, which is explained in the session. */
 int cli_placed_change(struct cli_placed *placed, const char *operation, json_t *arguments);
 int cli_placed_set_factor(struct cli_placed *placed, int64_t replicas); /* Works likewise. */
-/* Works like cli_end, but first prints the partitions of interest, and always returns an exit status. */
+/* Works like cli_end, but first prints the partitions of interest. */
 int cli_placed_end(const struct cli_command *command, struct cli_placed *placed, int status);
 
 #endif

@@ -136,9 +136,10 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
         {"kill -9 of a node that leads a thousand partitions", mass_failover},
         {"node start with a large log", step_start},
         {"instructions per record", step_instructions}};
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     return scratch ? bench_run_steps(self, &o, steps, CLI_COUNT(steps))
                    : bench_run_steps(self, &o, &(struct bench_step){"", loads}, 1);
 }
@@ -182,9 +183,10 @@ static int run_scaling(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct scaling_benchmark plan = {.seconds = (double)duration_ms / 1000, .rate = (uint64_t)rate};
     if (!choose_cores(cores, &plan)) {
         cli_error(self, "--cores takes up to %d numbers from 1 to %d, such as 1,2,4", SCALING_STEPS_MAX,
@@ -251,9 +253,10 @@ static int run_security(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct security_benchmark plan = {.load = bench_load_of(&o),
                                       .rounds = (unsigned)rounds,
                                       .kills = (unsigned)o.kills,
@@ -279,9 +282,10 @@ static int run_trace(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     struct trace_benchmark plan = {bench_load_of(&o), (unsigned)rounds, (uint64_t)bytes};
     struct bench_report report = {.count = 0};
     plan.load.seconds = (double)duration_ms / 1000;
@@ -387,7 +391,7 @@ static int run_command(const struct cli_command *command, int argc, char **argv)
 {
     struct cli_command renamed = *command;
     renamed.program = "./run";
-    return renamed.run(&renamed, argc, argv);
+    return cli_run(&renamed, argc, argv);
 }
 
 int main(int argc, char **argv)

@@ -41,7 +41,7 @@ static int check(const struct cli_command *self, struct bench_options *o)
     struct flotilla_options *library = flotilla_options_create();
     bool ok = cli_set(self, library, "acks", o->acks);
     flotilla_options_destroy(library);
-    return ok ? -1 : CLI_USAGE;
+    return ok ? CLI_OK : CLI_USAGE;
 }
 
 int bench_parse(const struct cli_command *self, struct bench_options *o, const char *letters, int argc,
@@ -82,7 +82,11 @@ int bench_parse(const struct cli_command *self, struct bench_options *o, const c
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, used, argc, argv, &rest, 0, &count, 0);
-    return status >= 0 ? status : check(self, o);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return check(self, o);
 }
 
 struct bench_load bench_load_of(const struct bench_options *o)
@@ -124,5 +128,9 @@ int bench_run(const struct cli_command *self, struct bench_options defaults, con
 {
     const struct bench_step step = {"", measure};
     int status = bench_parse(self, &defaults, letters, argc, argv);
-    return status >= 0 ? status : bench_run_steps(self, &defaults, &step, 1);
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    return bench_run_steps(self, &defaults, &step, 1);
 }

@@ -25,7 +25,7 @@ struct bench_step {
 
 struct bench_options bench_default_options(void);
 /* Parses the command line into `o`, which holds the defaults. `letters` lists the short names of the accepted
- * options. Returns -1 to continue, or an exit status. */
+ * options. Returns a status. */
 int bench_parse(const struct cli_command *self, struct bench_options *o, const char *letters, int argc,
                 char **argv);
 struct bench_load bench_load_of(const struct bench_options *o);

@@ -63,9 +63,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     plan.latency_duration_ms = plan.duration_ms > 0 ? plan.duration_ms : STEADY_DURATION_MS;
     plan.duration_ms = plan.duration_ms > 0 ? plan.duration_ms : 10000;
     if (pids != NULL && (plan.against == NULL || !host_processes_parse(&plan.against_processes, pids))) {
@@ -96,5 +97,5 @@ int main(int argc, char **argv)
         .run = run};
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();
-    return command.run(&command, argc, argv);
+    return cli_run(&command, argc, argv);
 }

@@ -118,7 +118,7 @@ static void test_options_of_every_kind_are_parsed(void **state)
     (void)state;
     struct parsed p = PARSE("--flag", "name", "--text=a=b", "-p", "7", "--size", "2KiB", "--wait", "2s", "-i",
                             "one", "--item", "two");
-    assert_int_equal(p.status, -1);
+    assert_int_equal(p.status, CLI_OK);
     assert_true(p.flag);
     assert_string_equal(p.text, "a=b");
     assert_int_equal(p.number, 7);
@@ -136,7 +136,7 @@ static void test_omitted_options_keep_defaults(void **state)
 {
     (void)state;
     struct parsed p = PARSE("name", "--", "--flag");
-    assert_int_equal(p.status, -1);
+    assert_int_equal(p.status, CLI_OK);
     assert_false(p.flag);
     assert_string_equal(p.text, "standard");
     assert_int_equal(p.number, 5);
@@ -180,7 +180,7 @@ static void test_help_shows_usage_and_defaults_within_80_columns(void **state)
                                         "[standard]",
                                         "Examples:\n  flotilla topic create x"};
     struct parsed p = PARSE("--help");
-    assert_int_equal(p.status, CLI_OK);
+    assert_int_equal(p.status, CLI_DONE);
     for (size_t i = 0; i < sizeof(shown) / sizeof(shown[0]); i++) {
         if (strstr(p.help, shown[i]) == NULL) {
             fail_msg("no \"%s\" in: %s", shown[i], p.help);

@@ -150,7 +150,7 @@ static bool ask_for_bucket(struct kafka_migration *k)
     if (!is_check) {
         if (kafka_call(k, "getBackup", json_object(), &backup) != 0)
             return false;
-    } else if (cli_open(k->m->command, &k->m->target) < 0) {
+    } else if (cli_open(k->m->command, &k->m->target) == CLI_OK) {
         (void)cli_call(&k->m->target, "getBackup", json_object(), &backup);
         (void)cli_end(k->m->command, &k->m->target, 0);
     }

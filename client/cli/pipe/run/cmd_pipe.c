@@ -163,8 +163,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
     const char *path = files.count == 1 ? files.items[0] : NULL;
     cli_list_free(&files);
-    if (status >= 0)
+    if (status != CLI_OK)
         return status;
+
     if (path == NULL || (from_json && !dry_run)) {
         cli_error(self, path == NULL ? "name one file with -f FILE" : "--from-json needs --dry-run");
         return CLI_USAGE;

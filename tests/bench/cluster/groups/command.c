@@ -48,9 +48,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (!is_part(part)) {
         cli_error(self, "--part takes churn, commits, crowd, idle or client, not \"%s\"", part);
         return CLI_USAGE;

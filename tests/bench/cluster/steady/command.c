@@ -98,9 +98,10 @@ static int run_steady(const struct cli_command *self, int argc, char **argv)
     int count = 0;
     options[0].help = BENCH_TARGET_HELP;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     if (directory != NULL) {
         snprintf(baseline, sizeof(baseline), "%s/flotillad", directory);
         plan.baseline = baseline;
@@ -129,9 +130,10 @@ static int run_warm_up(const struct cli_command *self, int argc, char **argv)
     int count = 0;
     options[0].help = BENCH_TARGET_HELP;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status >= 0) {
+    if (status != CLI_OK) {
         return status;
     }
+
     bool ok = bench_cluster_open(&b, self, &target) && nodes_warm_up(&b, 0, NULL);
     bench_cluster_close(&b);
     return ok ? CLI_OK : CLI_FAILED;
