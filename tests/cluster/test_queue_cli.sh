@@ -267,7 +267,7 @@ prints 'label.plain' apply -f tagged.yaml
 prints 'Managed by sqs Attribute sqs.tag.a=1' queue describe tagged
 prints '^0 1 2 $' queue receive replay --count 3
 eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --to 1
-prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay
+prints 'Deliveries 3 .* DONE UP TO READ UP TO END 0 1 1 5 ' queue describe replay
 prints '^1 $' queue receive replay
 exits 1 'partitions 0 to 0' queue seek replay --partition 1 --to 0
 

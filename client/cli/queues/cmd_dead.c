@@ -1,14 +1,13 @@
 /* The `flotilla queue dead` commands, which take the name of the queue from which the dead letters came, and
  * scan the queue that holds them. `flotilla queue move` is their redrive for any messages of a queue. */
-#include "client/cli/base/cli.h"
+#include "client/cli/queues/dead_edit.h"
+#include "client/cli/queues/dead_letters.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/redrive.h"
-#include "client/cli/schemas/encoding.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/removals.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/progress.h"
-#include "client/cli/util/record_json.h"
 
 #include "proto/queue/death.h"
 #include "proto/util/minmax.h"
@@ -16,171 +15,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { ARRIVAL_POLL_MS = 20, DEPARTURE_WAIT_MS = 2000, STEPS_PER_S = 10 };
-
-struct dead_letters {
-    struct cli_session session;
-    struct selection selection;
-    char holder[QUEUE_NAME_MAX + 1]; /* The queue that holds the dead letters, unless --source names it. */
-    bool is_absent;                  /* True if that queue has not been created yet. */
-    bool is_move;                    /* For `queue move`, whose messages need not be dead letters. */
-};
+enum { STEPS_PER_S = 10 };
 
 /* clang-format off */
-#define HOLDER_OPTIONS(d)                                                                                    \
-    {"source", 0, CLI_CONDITION, &(d).selection.queue, "QUEUE", "the queue that holds the dead letters, if the "  \
-     "settings and bindings do not determine it", 0, 0},                                                     \
-    QUEUE_TARGET_OPTIONS((d).session.target)
 #define DEAD_OPTIONS(d)                                                                                      \
     SELECTION_OPTIONS((d).selection),                                                                        \
     {"reason", 0, CLI_CONDITION, &(d).selection.reason, "REASON", "select by reason: rejected, delivery_limit, "  \
      "expired or maxlen", 0, 0},                                                                             \
     HOLDER_OPTIONS(d)
 /* clang-format on */
-
-/* ---- finding the queue that holds the dead letters ---- */
-
-/* Returns a setting's value, or NULL if it is unset and has no default. */
-static const char *setting_of(const struct flotilla_queue_info *q, const char *name)
-{
-    for (size_t i = 0; i < q->setting_count; i++)
-        if (strcmp(q->settings[i]->name, name) == 0 &&
-            !(q->settings[i]->is_default && q->settings[i]->value[0] == 0))
-            return q->settings[i]->value;
-    return NULL;
-}
-
-static int ask_for_source(struct dead_letters *d, const char *problem)
-{
-    snprintf(CLI_ERROR(d->session), "the dead letters of %s %s, name the queue that holds them with --source",
-             d->session.rest[0], problem);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
-}
-
-/* Succeeds if the exchange's bindings can lead to only one queue. */
-static int follow_exchange(struct dead_letters *d, const char *exchange, const char *routing_key)
-{
-    struct cli_session *s = &d->session;
-    json_t *info, *b;
-    int status = cli_call(s, "getExchange",
-                          session_arguments(s, NULL, json_pack("{ss}", "exchange", exchange)), &info);
-    if (status != 0)
-        return status;
-    bool compares_keys = routing_key != NULL && strcmp(cli_member_text(info, "type"), "direct") == 0;
-    bool is_unique =
-        cli_member_integer(info, "binding_count") == (int64_t)json_array_size(cli_member(info, "bindings"));
-    for (size_t i = 0; (b = json_array_get(cli_member(info, "bindings"), i)) != NULL; i++) {
-        const char *destination = cli_member_text(b, "destination");
-        if (compares_keys && strcmp(cli_member_text(b, "routing_key"), routing_key) != 0)
-            continue;
-        if (cli_member_is_true(b, "to_exchange") ||
-            (d->holder[0] != 0 && strcmp(d->holder, destination) != 0))
-            is_unique = false;
-        snprintf(d->holder, sizeof(d->holder), "%s", destination);
-    }
-    json_decref(info);
-    if (is_unique && d->holder[0] != 0)
-        return 0;
-    snprintf(
-        CLI_ERROR(*s),
-        "the dead letters of %s go to an exchange with %s; see `flotilla exchange describe %s`, and name "
-        "the queue that holds them with --source",
-        s->rest[0], is_unique ? "no binding for them" : "several destinations", exchange);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
-}
-
-static int use_dead_letter_queue(struct dead_letters *d, const char *name)
-{
-    struct cli_session *s = &d->session;
-    const struct flotilla_queue_info *holder = NULL;
-    snprintf(d->holder, sizeof(d->holder), "%s", name);
-    int status = flotilla_queue_describe(s->client, name, session_timeout(s), &holder, CLI_ERROR(*s));
-    flotilla_result_free(holder);
-    d->is_absent = status == FLOTILLA_ERR_UNKNOWN_QUEUE;
-    return d->is_absent ? 0 : status;
-}
-
-static int follow_settings(struct dead_letters *d, const struct flotilla_queue_info *source)
-{
-    const char *mode = setting_of(source, "dead-letter"),
-               *exchange = setting_of(source, "dead-letter-exchange");
-    const char *routing_key = setting_of(source, "dead-letter-routing-key");
-    if (source->dead_letter_queue[0] != 0)
-        return use_dead_letter_queue(d, source->dead_letter_queue);
-    if (exchange == NULL || (mode != NULL && strcmp(mode, "drop") == 0))
-        return ask_for_source(d, "are dropped, because its setting dead-letter is drop. To see earlier ones");
-    if (exchange[0] != 0)
-        return follow_exchange(d, exchange, routing_key);
-    return routing_key != NULL
-               ? use_dead_letter_queue(d, routing_key)
-               : ask_for_source(d, "go to the queues that their routing keys name. To see them");
-}
-
-/* Describes the source queue. It first waits briefly for dead letters that are on their way, so that a script
- * finds a message that it has just rejected. */
-static int describe_source(struct cli_session *s, const struct flotilla_queue_info **source)
-{
-    uint64_t deadline_ns = cli_now_ns() + DEPARTURE_WAIT_MS * NS_PER_MS;
-    for (;;) {
-        int status =
-            flotilla_queue_describe(s->client, s->rest[0], session_timeout(s), source, CLI_ERROR(*s));
-        if (status != 0 || (*source)->stats == NULL || (*source)->stats->moving == 0 ||
-            cli_now_ns() > deadline_ns)
-            return status;
-        flotilla_result_free(*source);
-        *source = NULL;
-        cli_sleep_ms(ARRIVAL_POLL_MS);
-    }
-}
-
-/* Fails if the queue holds the dead letters of another one. Lists, traces and alerts show the name of such a
- * queue, so a user who gives that name means those messages. */
-static int check_is_not_holder(struct cli_session *s)
-{
-    const char *queue = s->rest[0];
-    json_t *summary = NULL, *group;
-    int status = cli_call(s, "summarizeDeadLetters",
-                          session_arguments(s, NULL, json_pack("{ss}", "queue", queue)), &summary);
-    for (size_t i = 0; status == 0 && (group = json_array_get(cli_member(summary, "groups"), i)) != NULL;
-         i++) {
-        const char *origin = cli_member_text(group, "queue");
-        if (strcmp(origin, queue) == 0)
-            continue;
-        snprintf(CLI_ERROR(*s),
-                 "%s holds dead letters of %s, and has none of its own. Name the queue from which they came, "
-                 "as in `flotilla queue dead list %s --source %s`",
-                 queue, origin, origin, queue);
-        status = FLOTILLA_ERR_INVALID_ARGUMENT;
-    }
-    json_decref(summary);
-    /* A user may have the right to read only the queue's dead letters. */
-    return status == FLOTILLA_ERR_QUEUE_DENIED ? 0 : status;
-}
-
-static bool may_be_only_holder(const struct flotilla_queue_info *q)
-{
-    const struct flotilla_queue_stats *stats = q->stats;
-    return stats != NULL && stats->ready + stats->in_flight + stats->delayed > 0 &&
-           stats->dead_lettered == 0 && q->dead_letters <= 0;
-}
-
-/* Completes the selection. Returns 0, or a library error that is explained in the session. */
-static int locate(struct dead_letters *d)
-{
-    struct cli_session *s = &d->session;
-    d->selection.dead_queue = s->rest[0];
-    if (d->selection.queue != NULL)
-        return 0;
-    d->selection.queue = d->holder;
-    const struct flotilla_queue_info *source = NULL;
-    int status = describe_source(s, &source);
-    if (status == 0 && may_be_only_holder(source))
-        status = check_is_not_holder(s);
-    if (status == 0)
-        status = follow_settings(d, source);
-    flotilla_result_free(source);
-    return status;
-}
 
 /* Parses the command line. Returns a status. */
 static int parse(const struct cli_command *self, struct dead_letters *d, const struct cli_option *options,
@@ -258,7 +101,7 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     if (s->rest_count == 2)
         d.selection.id = s->rest[1];
     uint64_t count = 0;
-    status = locate(&d);
+    status = dead_letters_locate(&d);
     listing.awaits_queue = d.is_absent;
     if (status == 0 && (!d.is_absent || listing.follows))
         status = scan_print(s, &d.selection, &listing, &count);
@@ -351,11 +194,10 @@ static int finish_redrive(const struct cli_command *self, struct dead_letters *d
         if (!s->target.json)
             print_result(d, task);
         status = is_completed || goal == GOAL_ENDED ? CLI_OK : CLI_FAILED;
-        if (status != CLI_OK)
-            cli_error(self, "%s",
-                      cli_member(task, "error") != NULL ? cli_member_text(task, "error")
-                      : d->is_move                      ? "the move was canceled"
-                                                        : "the redrive was canceled");
+        if (status != CLI_OK && cli_member(task, "error") != NULL)
+            cli_error(self, "%s", cli_member_text(task, "error"));
+        else if (status != CLI_OK)
+            cli_error(self, "the %s was canceled", d->is_move ? "move" : "redrive");
     }
     json_decref(task);
     return status;
@@ -390,7 +232,7 @@ static int open_holder(const struct cli_command *self, struct dead_letters *d, i
     const bool has_source = d->selection.queue != NULL;
     const char *id = count == 2 ? s->rest[1] : NULL;
     char error[sizeof s->error];
-    status = locate(d);
+    status = dead_letters_locate(d);
     memcpy(error, s->error, sizeof error);
     const bool may_be_move = !has_source && (status == 0 || status == FLOTILLA_ERR_INVALID_ARGUMENT);
     const int64_t own = may_be_move ? rank_tasks(s, s->rest[0], id) : -1;
@@ -482,7 +324,7 @@ static int begin_change(const struct cli_command *self, struct change *c)
     if (status != CLI_OK)
         return status;
 
-    status = locate(&c->d);
+    status = dead_letters_locate(&c->d);
     return status != 0 ? cli_end(self, &c->d.session, status) : CLI_OK;
 }
 
@@ -500,7 +342,7 @@ static int count_or_discard(struct change *c)
     do {
         char count[32];
         while (rate > 0 && (double)c->count / (double)rate > (double)(cli_now_ns() - started_ns) / NS_PER_S)
-            cli_sleep_ms(ARRIVAL_POLL_MS);
+            cli_sleep_ms(DEAD_LETTERS_POLL_MS);
         json_decref(page);
         status = cli_call(&c->d.session, c->is_dry_run ? "countMessages" : "discardMessages",
                           json_copy(arguments), &page);
@@ -539,7 +381,7 @@ static int finish_scan(const struct cli_command *self, struct change *c, const c
 
 static const char *limit_of(const struct flotilla_queue_info *q, const char *name)
 {
-    const char *value = setting_of(q, name);
+    const char *value = dead_letters_setting(q, name);
     return value != NULL && strcmp(value, "none") != 0 ? value : NULL;
 }
 
@@ -661,197 +503,6 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     return finish_scan(self, &c, c.is_dry_run ? "would purge" : "purged");
 }
 
-/* ---- edit ---- */
-
-struct edit {
-    struct dead_letters d;
-    const char *body, *file, *key, *target;
-    struct cli_list set, removed;
-    struct flotilla_header *headers; /* The items of `set`. */
-    struct encoding encoding;
-    bool is_raw;
-    char position[DISPLAY_TEXT_SIZE];
-};
-
-/* Lets the node encode new text if the letter has a schema, because its consumers could not read the text. */
-static void keep_encoding(json_t *arguments, const json_t *letter, const char *text, const char *json)
-{
-    if (cli_member(letter, json) != NULL &&
-        json_object_set(arguments, json, json_object_get(arguments, text)) == 0)
-        json_object_del(arguments, text);
-}
-
-static bool lacks_schema(const json_t *arguments, const json_t *letter, const char *text, const char *schema)
-{
-    return cli_member(arguments, text) != NULL && cli_member(cli_member(letter, schema), "error") != NULL;
-}
-
-/* Adds the position of the one selected dead letter to the arguments. */
-static int add_position(struct edit *e, json_t *arguments)
-{
-    struct cli_session *s = &e->d.session;
-    json_t *result = NULL;
-    int status = e->d.is_absent ? 0 : scan_browse(s, &e->d.selection, 2, &result);
-    const json_t *messages = cli_member(result, "messages"), *first = json_array_get(messages, 0);
-    if (status == 0 && json_array_size(messages) != 1) {
-        snprintf(CLI_ERROR(*s), "%s has %s with the id %s; `flotilla queue dead list %s` shows the ids",
-                 s->rest[0], first == NULL ? "no dead letter" : "several dead letters", s->rest[1],
-                 s->rest[0]);
-        status = FLOTILLA_ERR_NOT_FOUND;
-    }
-    if (status == 0 && !e->is_raw &&
-        (lacks_schema(arguments, first, "key", "key_schema") ||
-         lacks_schema(arguments, first, "value", "value_schema"))) {
-        snprintf(CLI_ERROR(*s), "the dead letter seems to have a schema id, but cannot be decoded; choose a "
-                                "schema with --schema or --key-schema, or send the text as it is with --raw");
-        status = FLOTILLA_ERR_INVALID_ARGUMENT;
-    } else if (!e->is_raw) {
-        keep_encoding(arguments, first, "key", "key_json");
-        keep_encoding(arguments, first, "value", "value_json");
-    }
-    json_object_set(arguments, "partition", cli_member(first, "partition"));
-    json_object_set(arguments, "offset", cli_member(first, "offset"));
-    display_item_id(e->position, first);
-    json_decref(result);
-    return status;
-}
-
-/* Adds the key or the body, unless `data` is NULL. */
-static int add_bytes(struct cli_session *s, json_t *arguments, const char *name, struct encoder *encoder,
-                     const void *data, size_t size)
-{
-    char error[CODEC_ERROR_SIZE];
-    if (encoder_encode(encoder, &data, &size, error, sizeof(error)) != 0) {
-        snprintf(CLI_ERROR(*s), "the new %s is invalid: %s", name, error);
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
-    }
-    /* The API accepts no zero in a string, and every schema prefix has one. */
-    if (data != NULL && memchr(data, 0, size) != NULL)
-        record_json_set_base64(arguments, name, data, size);
-    else if (data != NULL)
-        record_json_set_bytes(arguments, name, data, size);
-    return 0;
-}
-
-static int add_content(struct edit *e, json_t *arguments)
-{
-    struct cli_session *s = &e->d.session;
-    struct bytes file = {0};
-    int status = e->file != NULL ? session_read_body(s, e->file, &file) : 0;
-    if (status == 0)
-        status = encoding_open(&e->encoding, s->client, session_timeout(s), CLI_ERROR(*s));
-    if (status == 0)
-        status = add_bytes(s, arguments, "value", e->encoding.value.encoder,
-                           e->body != NULL ? (const void *)e->body : file.data,
-                           e->body != NULL ? strlen(e->body) : file.size);
-    if (status == 0)
-        status = add_bytes(s, arguments, "key", e->encoding.key.encoder, e->key,
-                           e->key != NULL ? strlen(e->key) : 0);
-    bytes_close(&file);
-    return status;
-}
-
-static int add_headers(struct edit *e, json_t *arguments)
-{
-    json_t *map = json_object();
-    int failed = json_object_set_new(arguments, "headers", map);
-    for (size_t i = 0; i < e->removed.count && !failed; i++)
-        failed = json_object_set_new(map, e->removed.items[i], json_null());
-    for (size_t i = 0; i < e->set.count && !failed; i++)
-        failed = json_object_setn_new(map, e->headers[i].key, e->headers[i].key_size,
-                                      json_stringn(e->headers[i].value, e->headers[i].value_size));
-    if (failed)
-        snprintf(CLI_ERROR(e->d.session), "the names of queues and the edited headers must be UTF-8 text");
-    return failed ? FLOTILLA_ERR_INVALID_ARGUMENT : 0;
-}
-
-/* Waits briefly for the edited message to reach its target, so that a script finds it there. Returns false if
- * it is still in the queue. */
-static bool await_arrival(struct edit *e)
-{
-    const struct selection letter = {.queue = e->d.selection.queue, .id = e->position};
-    for (uint64_t deadline_ns = cli_now_ns() + DEPARTURE_WAIT_MS * NS_PER_MS; cli_now_ns() < deadline_ns;
-         cli_sleep_ms(ARRIVAL_POLL_MS)) {
-        json_t *result;
-        bool is_gone = scan_browse(&e->d.session, &letter, 1, &result) == 0 &&
-                       json_array_size(cli_member(result, "messages")) == 0;
-        json_decref(result);
-        if (is_gone)
-            return true;
-    }
-    return false;
-}
-
-/* Ends the session, and returns the exit status. */
-static int send_edit(const struct cli_command *self, struct edit *e)
-{
-    struct cli_session *s = &e->d.session;
-    json_t *arguments = NULL, *result = NULL;
-    e->d.selection.id = s->rest[1];
-    int status = locate(&e->d);
-    if (status == 0) {
-        arguments = session_arguments(s, NULL,
-                                      json_pack("{ss ss}", "queue", e->d.selection.queue, "to",
-                                                e->target != NULL ? e->target : s->rest[0]));
-        status = add_headers(e, arguments);
-    }
-    if (status == 0 && (status = add_content(e, arguments)) == 0 &&
-        (status = add_position(e, arguments)) == 0)
-        status = cli_call(s, "editDeadLetter", json_incref(arguments), &result);
-    json_decref(arguments);
-    bool has_arrived = status == 0 && await_arrival(e);
-    status = session_end(self, s, status, result);
-    if (status != CLI_OK)
-        return status;
-
-    cli_line(stdout,
-             has_arrived ? "edited dead letter %s and moved it from %s to %s"
-                         : "edited dead letter %s; it stays in %s until %s can take it",
-             e->position, e->d.selection.queue, cli_member_text(result, "to"));
-    json_decref(result);
-    return CLI_OK;
-}
-
-static bool check_edit(const struct cli_command *self, struct edit *e)
-{
-    if (e->body != NULL && e->file != NULL)
-        cli_error(self, "give either --body or --file");
-    else if (e->body == NULL && e->file == NULL && e->key == NULL && e->set.count + e->removed.count == 0)
-        cli_error(self, "give a change: --body, --file, --key, --header or --remove-header");
-    else if (encoding_check(&e->encoding, self))
-        e->headers = headers_parse(self, "--header", &e->set, false);
-    return e->headers != NULL;
-}
-
-static int edit(const struct cli_command *self, int argc, char **argv)
-{
-    struct edit e = {.d.session = CLI_SESSION};
-    struct cli_session *s = &e.d.session;
-    struct cli_option options[] = {
-        {"body", 0, CLI_TEXT, &e.body, "TEXT", "the new body", 0, 0},
-        {"file", 'f', CLI_TEXT, &e.file, "FILE", "read the new body from this file; - is standard input", 0,
-         0},
-        {"key", 'k', CLI_TEXT, &e.key, "KEY", "the new key", 0, 0},
-        {"header", 'H', CLI_LIST, &e.set, "NAME=VALUE", "set a header; repeatable", 0, 0},
-        {"remove-header", 0, CLI_LIST, &e.removed, "NAME", "remove a header; repeatable", 0, 0},
-        ENCODING_OPTIONS(e.encoding),
-        {"raw", 0, CLI_FLAG, &e.is_raw, NULL,
-         "do not encode a new body or key with the schema of the old one", 0, 0},
-        {"to", 0, CLI_TEXT, &e.target, "QUEUE", "move it to this queue instead of its own", 0, 0},
-        HOLDER_OPTIONS(e.d),
-    };
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, 2);
-    if (status == CLI_OK)
-        status = check_edit(self, &e) ? session_open_for_messages(self, s) : CLI_USAGE;
-    if (status == CLI_OK)
-        status = send_edit(self, &e);
-    encoding_close(&e.encoding);
-    free(e.headers);
-    cli_list_free(&e.set);
-    cli_list_free(&e.removed);
-    return status;
-}
-
 const struct cli_command dead_commands[] = {
     {
         .name = "queue move",
@@ -897,7 +548,7 @@ const struct cli_command dead_commands[] = {
         .common = "body file key header remove-header to",
         .examples = "  flotilla queue dead edit emails 0:17 --body '{\"to\": \"ada@example.com\"}'\n"
                     "  flotilla queue dead edit emails 0:17 --file repaired.json --header locale=en",
-        .run = edit,
+        .run = dead_edit_run,
     },
     {
         .name = "queue dead status",

@@ -256,8 +256,8 @@ static void print_policies(const json_t *q)
 }
 
 static const struct cli_column position_columns[] = {{"PARTITION", .path = "partition"},
-                                                     {"ACK FLOOR", .path = "ack_floor"},
-                                                     {"NEXT", .path = "next_offset"},
+                                                     {"DONE UP TO", .path = "ack_floor"},
+                                                     {"READ UP TO", .path = "next_offset"},
                                                      {"END", .path = "end_offset"},
                                                      {0}};
 
