@@ -133,7 +133,7 @@ static struct api_call *start(const struct api_call *prototype)
     if (call->timeout_ms == 0 || call->timeout_ms > API_TIMEOUT_MAX_MS)
         call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
     list_init(&call->parts);
-    async_begin(&call->async, &call_type, call->service->env, NULL);
+    async_begin(&call->async, &call_type, call->service->env);
     if (!(reads_messages_immediately(call) || moves_positions(call)) ||
         read_memory_acquire(&call->memory, call->session, on_memory_taken, timed))
         on_memory_taken(timed);

@@ -143,7 +143,7 @@ static bool was_applied(const struct definitions_file *f)
 
 static void on_recorded(struct admin_req *req, int status)
 {
-    end_attempt(req->data, status != 0 ? req->message : NULL);
+    end_attempt(req->data, status != 0 ? req->error->message : NULL);
 }
 
 static void record_digest(struct definitions_file *f)
@@ -187,7 +187,7 @@ static void on_caught_up(struct admin_req *req, int status)
 {
     struct definitions_file *f = req->data;
     if (status != 0 || f->is_stopped) {
-        end_attempt(f, req->message);
+        end_attempt(f, req->error->message);
     } else if (was_applied(f)) {
         LOG(f->service->logger, LOG_INFO, "definitions-file was applied before, and is skipped", "digest=%s",
             f->digest);

@@ -19,14 +19,14 @@ static const uint64_t retry_pause_ns = 1000 * NS_PER_MS;
 static void on_seeded(struct cluster_op *op)
 {
     struct cluster *c = container_of(op, struct cluster, access.seeding);
-    char reason[sizeof op->text + 2];
+    char reason[258];
     c->access.is_seeding = false;
     c->access.has_seeded = op->status == 0;
     cluster_wake(c);
     c->access.not_before_ns = env_now_ns(c->env) + retry_pause_ns;
     if (op->status != 0 && op->status != ERR_SHUTTING_DOWN)
         LOG(c->logger, LOG_WARN, "cannot load the users and ACLs, will try again", "error=%s reason=%s",
-            error_name(op->status), logger_quote(reason, sizeof reason, op->message));
+            error_name(op->status), logger_quote(reason, sizeof reason, op->error->message));
 }
 
 static Flotilla__SessionKeyRecord session_key_record(struct cluster *c)

@@ -64,10 +64,10 @@ static void complete(struct catch_up_waiter *w, int status)
     free(w);
     if (op == NULL)
         return;
-    snprintf(op->text, sizeof op->text, "%s",
-             status == 0
-                 ? ""
-                 : controller_failure_text(status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status));
+    async_explain_text(
+        &op->async,
+        status == 0 ? ""
+                    : controller_failure_text(status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status));
     async_complete(&op->async, status);
 }
 

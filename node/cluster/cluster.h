@@ -250,7 +250,7 @@ void cluster_submit(struct cluster *c, struct cluster_op *op, const Flotilla__Me
 /* Creates a topic. The operation succeeds once every partition has a ready leader. It fails with
  * ERR_TIMED_OUT if the topic was created but some partitions still have no leader at the deadline.
  *
- * For all operations, a timeout of 0 means 15 s. `op->message` describes a failure, and may also carry
+ * For all operations, a timeout of 0 means 15 s. `op->error` describes a failure, and may also carry
  * additional information after a success. */
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,

@@ -1,8 +1,6 @@
 /* Implements cluster_op.h. */
 #include "node/cluster/cluster_op.h"
 
-#include <stdio.h>
-
 static void deliver(struct async *a)
 {
     struct cluster_op *op = container_of(a, struct cluster_op, async);
@@ -12,7 +10,7 @@ static void deliver(struct async *a)
 void cluster_op_begin(struct cluster_op *op, struct env *env, void (*cb)(struct cluster_op *op))
 {
     static const struct async_type type = {.deliver = deliver, .has_timeout = true};
-    async_begin(&op->async, &type, env, op->text);
+    async_begin(&op->async, &type, env);
     op->cb = cb;
 }
 
@@ -20,7 +18,7 @@ void cluster_op_resolve(struct cluster_op *op, struct env *env, int status, cons
                         void (*cb)(struct cluster_op *op))
 {
     cluster_op_begin(op, env, cb);
-    snprintf(op->text, sizeof op->text, "%s", message);
+    async_explain_text(&op->async, message);
     async_complete_later(&op->async, status);
     async_submitted(&op->async);
 }

@@ -55,7 +55,6 @@ struct cluster_op {
     /* Private. */
     void (*cb)(struct cluster_op *op);
     void *private_;
-    char text[256]; /* The storage of `message`. */
 };
 
 /* Works like async_begin, for the functions that submit an operation. */

@@ -70,7 +70,7 @@ static void explain(const struct cluster *c, const struct change *change, const 
         limit_reached(c->env, limit);
         text = limit_message(c->env, limit);
     }
-    snprintf(op->text, sizeof op->text, "%s", text);
+    async_explain_text(&op->async, text);
 }
 
 static void complete(struct cluster *c, struct change *change, const struct queue_batch *b)
@@ -250,24 +250,28 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
 {
     struct change *change = memory_zalloc(sizeof *change);
     size_t size = definition_size(&record->base);
+    struct error rejection;
+    error_clear(&rejection);
     change->op = op;
     cluster_op_begin(op, c->env, cb);
     op->queue_id = 0;
     change->bytes = size + CHANGE_OVERHEAD_BYTES;
     op->status = size > QUEUE_CHANGE_BYTES_MAX
                      ? ERR_TOO_LARGE
-                     : metadata_log_check_level(&c->metadata_log, &record->base, op->text, sizeof op->text);
+                     : metadata_log_check_level(&c->metadata_log, &record->base, rejection.message,
+                                                sizeof rejection.message);
     if (op->status == 0 &&
         !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
                         false, change->bytes, &change->hold))
         op->status = ERR_OVERLOADED;
     if (op->status == ERR_TOO_LARGE)
-        snprintf(op->text, sizeof op->text, "the definition has %zu bytes, allowed: at most %d", size,
-                 QUEUE_CHANGE_BYTES_MAX);
+        error_set(&rejection, op->status, "the definition has %zu bytes, allowed: at most %d", size,
+                  QUEUE_CHANGE_BYTES_MAX);
     else if (op->status == ERR_OVERLOADED)
-        limit_format(c->env, LIMIT_DEFINITION_BYTES, op->text, sizeof op->text);
+        limit_format(c->env, LIMIT_DEFINITION_BYTES, rejection.message, sizeof rejection.message);
 
     if (op->status != 0) {
+        async_explain_with(&op->async, &rejection);
         list_push(&c->queues.rejected, &change->node);
         if (!env_timer_running(&c->queues.rejection_timer))
             env_timer_start(c->env, &c->queues.rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,

@@ -20,16 +20,18 @@
 #define ENV_ASYNC_H
 
 #include "node/env/env.h"
+#include "proto/error.h"
 #include "proto/util/memory.h"
 
 /* data        Belongs to the caller.
  * timeout_ms  Set by the caller if the request's declaration defines it. Otherwise it must be 0.
- * message     A result: the details of an error, or "". Valid during the callback.
- * status      A result: 0 or an error of proto/error.h. */
+ * error       A result: the status with its details. In the callback it is never NULL, and its code equals
+ *             `status`. After a success its message is "" or a warning. It is freed when the callback
+ * returns, so copy what you need later. status      A result: 0 or an error of proto/error.h. */
 #define ASYNC_PUBLIC_FIELDS                                                                                  \
     void *data;                                                                                              \
     uint64_t timeout_ms;                                                                                     \
-    const char *message;                                                                                     \
+    const struct error *error;                                                                               \
     int status
 
 enum async_state { ASYNC_IDLE, ASYNC_PENDING, ASYNC_COMPLETING };
@@ -41,6 +43,7 @@ struct async {
     /* Private. */
     bool is_in_call; /* The submitting function or async_cancel is running. */
     uint8_t state;
+    struct error *details; /* The writable form of `error`. NULL until there is something to explain. */
     const struct async_type *type;
     struct env *env;
     struct env_task completion;
@@ -83,12 +86,19 @@ struct async_type {
         req->cb(req, a->status);                                                                             \
     }
 
-/* These two enclose the work of a submitting function. `text` is the buffer in which the module formats
- * `message`, or NULL if it assigns that pointer. */
-#define async_begin(a, type, env, text) async_begin_in(__FILE__, a, type, env, text)
-void async_begin_in(const char *file, struct async *a, const struct async_type *type, struct env *env,
-                    char *text);
+/* These two enclose the work of a submitting function. */
+#define async_begin(a, type, env) async_begin_in(__FILE__, a, type, env)
+void async_begin_in(const char *file, struct async *a, const struct async_type *type, struct env *env);
 void async_submitted(struct async *a);
+
+/* These replace the message and the flags of a pending request's error, to which the completion adds the
+ * code. The error is allocated on demand, so a request that succeeds pays nothing for it. The arguments may
+ * point into `a->error`, which the module may read while the request is pending. */
+ERROR_FORMAT(2) void async_explain(struct async *a, const char *format, ...);
+__attribute__((format(printf, 2, 0))) void async_vexplain(struct async *a, const char *format,
+                                                          va_list arguments);
+void async_explain_text(struct async *a, const char *text);          /* NULL counts as "". */
+void async_explain_with(struct async *a, const struct error *cause); /* Keeps the flags of `cause`. */
 
 /* Calls back immediately, so the results may point to the stack. */
 void async_complete(struct async *a, int status);

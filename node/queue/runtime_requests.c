@@ -49,7 +49,7 @@ static void on_done(struct cluster_op *op)
     if (r->failures++ % ATTEMPTS_PER_WARNING == 0)
         LOG(r->runtime->options.logger, LOG_WARN, "cannot create or pause a queue; retrying",
             "queue_id=%" PRIu64 " error=%s reason=%s", r->key.queue_id, error_name(op->status),
-            logger_quote(quoted, sizeof quoted, op->message));
+            logger_quote(quoted, sizeof quoted, op->error->message));
     env_timer_start(r->runtime->options.env, &r->timer, RETRY_MS * NS_PER_MS, on_timer);
 }
 

@@ -408,7 +408,7 @@ static void on_caught_up_with_user(struct admin_req *req, int status)
 {
     struct apply_task *task = req->data;
     if (status != 0)
-        end_step(task, status, req->message);
+        end_step(task, status, req->error->message);
     else
         apply_compare_password(task, step_of(task)->definition, on_password_compared);
 }

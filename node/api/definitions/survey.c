@@ -82,7 +82,7 @@ static void add_replicas(const struct apply_job *job, struct definitions *set, s
 
 static void on_caught_up(struct admin_req *req, int status)
 {
-    apply_task_end(req->data, status, req->message);
+    apply_task_end(req->data, status, req->error->message);
 }
 
 static void catch_up(struct apply_task *task)

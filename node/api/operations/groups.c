@@ -25,7 +25,7 @@ static void *create_request(struct api_call *call, size_t size)
 static void finish_or_forward(struct group_req *req, int status)
 {
     struct api_call *call = req->data;
-    const char *reason = req->message[0] != '\0' ? req->message : error_text(status);
+    const char *reason = error_describe(req->error);
     const char *instance = api_string(call, "instance", NULL);
     char detail[1024];
     if (status == ERR_NOT_LEADER) {

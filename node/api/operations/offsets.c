@@ -252,7 +252,7 @@ static void on_deleted(struct admin_req *req, int status)
         else if (deletions[i].status != 0)
             row_set_error(row, deletions[i].status, NULL);
         else if (status != 0)
-            row_set_error(row, status, req->message);
+            row_set_error(row, status, req->error->message);
         else
             row_set_integer(row, "after", deletions[i].start_offset);
     }

@@ -53,7 +53,7 @@ static void on_produced(struct produce_call *produce, int status)
     struct api_call *call = produce->data;
     slice_unref(&produce->batch);
     if (status != 0) {
-        fail_or_forward(call, status, &produce->partition.route, produce->message);
+        fail_or_forward(call, status, &produce->partition.route, produce->error->message);
         return;
     }
     bool has_key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL) != NULL;

@@ -138,7 +138,7 @@ static struct transaction_req *create_request(struct api_call *call)
 
 static void finish_or_forward(struct transaction_req *req, int status)
 {
-    const char *reason = req->message[0] != '\0' ? req->message : error_text(status);
+    const char *reason = error_describe(req->error);
     char detail[1024];
     if (req->transactional_id != NULL)
         snprintf(detail, sizeof(detail), "transaction %s: %s", req->transactional_id, reason);

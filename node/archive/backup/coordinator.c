@@ -193,7 +193,7 @@ void coordinator_on_changed(struct cluster_op *op)
         if (op->status != 0 && c->round.content.size > 0)
             catalog_clear(&c->catalog); /* It has a cut that will not be written. */
         if (op->status != 0)
-            coordinator_fail_round(c, op->message);
+            coordinator_fail_round(c, op->error->message);
         else
             change->then(c);
     }

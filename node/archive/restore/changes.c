@@ -93,12 +93,13 @@ __attribute__((format(printf, 3, 4))) static void finish(struct restore_change *
 {
     struct restore_req *req = c->req;
     va_list arguments;
-    if (req != NULL || c->asked.action == STANDBY_START) {
-        va_start(arguments, format);
-        vsnprintf(req != NULL ? req->text : c->restore->start_failure, RESTORE_MESSAGE_SIZE, format,
-                  arguments);
-        va_end(arguments);
-    }
+    va_start(arguments, format);
+    if (req != NULL)
+        async_vexplain(&req->async, format, arguments);
+    else if (c->asked.action == STANDBY_START)
+        vsnprintf(c->restore->start_failure, RESTORE_MESSAGE_SIZE, format, arguments);
+    va_end(arguments);
+
     if (req != NULL) {
         req->change = NULL;
     } else if (status != 0) {
@@ -133,7 +134,7 @@ static void on_stored(struct cluster_op *op)
     else if (op->status == 0 && c->asked.action == ACCEPT_WRITES)
         plan(&c->timer);
     else
-        finish(c, op->status, "%s", op->status != 0 ? op->message : "");
+        finish(c, op->status, "%s", op->status != 0 ? op->error->message : "");
 }
 
 /* `version` is that of cluster_set_archive_at. */
@@ -649,7 +650,7 @@ void restore_submit(struct restore *r, struct restore_req *req, restore_cb cb)
     req->cb = cb;
     c->asked = *req;
     c->asked.url = c->url;
-    async_begin(&req->async, &restore_type, r->options.env, req->text);
+    async_begin(&req->async, &restore_type, r->options.env);
     env_timer_start(r->options.env, &c->timer, 0, fits ? plan : reject_url);
     async_submitted(&req->async);
 }

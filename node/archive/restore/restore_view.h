@@ -49,7 +49,6 @@ struct restore_req {
     bool is_planned;               /* For STANDBY_PROMOTE: do it only from a final restore point. */
     struct restore_change *change; /* private from here */
     void (*cb)(struct restore_req *req, int status);
-    char text[RESTORE_MESSAGE_SIZE]; /* The storage of `message`. */
 };
 typedef void (*restore_cb)(struct restore_req *req, int status);
 

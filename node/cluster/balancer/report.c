@@ -391,8 +391,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     struct cluster_op *op = data;
     (void)uncertain;
     op->status = status != 0 ? controller_failure(status) : response->error;
-    (void)snprintf(op->text, sizeof op->text, "%s",
-                   status != 0 ? controller_failure_text(op->status) : response->message);
+    async_explain_text(&op->async, status != 0 ? controller_failure_text(op->status) : response->message);
     if (op->status == 0 && response->balance_report.len > 0)
         bytes_append(op->private_, response->balance_report.data, response->balance_report.len);
     async_complete(&op->async, op->status);

@@ -63,7 +63,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct controller_opera
     struct cluster_op *op = o->op;
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(op->text, sizeof op->text, format, arguments);
+    async_vexplain(&op->async, format, arguments);
     va_end(arguments);
     op->status = status;
     if (status != 0 && o->kind == OPERATION_RAISE_LEVEL) {
@@ -203,9 +203,7 @@ static void finish_access_change(struct controller_operation *o)
 /* Finishes with the status and the message that the cluster_op has already. */
 static void finish_rejected(struct controller_operation *o)
 {
-    char reason[sizeof o->op->text];
-    memcpy(reason, o->op->text, sizeof reason);
-    finish(o, o->op->status, "%s", reason);
+    finish(o, o->op->status, "%s", o->op->error->message);
 }
 
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
@@ -310,7 +308,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     o->has_conflict = is_conflict(o, response->error);
     if (o->has_conflict) {
         o->op->status = response->error;
-        (void)snprintf(o->op->text, sizeof o->op->text, "%s", response->message);
+        async_explain_text(&o->op->async, response->message);
     } else if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {
         finish(o, response->error, "%s", response->message);
         return;
@@ -375,11 +373,14 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     (void)snprintf(o->name, sizeof o->name, "%s", name);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
-    op->status = request_check_size(request, op->text, sizeof op->text);
+    struct error rejection;
+    op->status = request_check_size(request, rejection.message, sizeof rejection.message);
     if (op->status == 0) {
-        op->status = metadata_log_check_level(&c->metadata_log, &request->base, op->text, sizeof op->text);
+        op->status = metadata_log_check_level(&c->metadata_log, &request->base, rejection.message,
+                                              sizeof rejection.message);
     }
     if (op->status != 0) {
+        async_explain_text(&op->async, rejection.message);
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);
         async_submitted(&op->async);

@@ -25,7 +25,7 @@ static void finish(struct id_waiter *w, int status, const char *message, int64_t
     list_remove(&w->node);
     free(w);
     op->producer_id = id;
-    (void)snprintf(op->text, sizeof op->text, "%s", message);
+    async_explain_text(&op->async, message);
     async_complete(&op->async, status);
 }
 

@@ -16,7 +16,7 @@ int recovery_explain(struct majority_recovery *r, int result, const char *format
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(r->op->text, sizeof r->op->text, format, arguments);
+    async_vexplain(&r->op->async, format, arguments);
     va_end(arguments);
     return result;
 }
@@ -43,7 +43,7 @@ static void finish(struct majority_recovery *r, int status)
 {
     struct cluster_op *op = r->op;
     if (status == 0)
-        op->text[0] = '\0';
+        async_explain_text(&op->async, NULL);
     if (status == 0 && !op->only_check && r->report->count > 0)
         r->cluster->recoveries_total++;
     list_remove(&r->node);
@@ -55,10 +55,8 @@ static void finish(struct majority_recovery *r, int status)
 
 static void time_out(struct majority_recovery *r)
 {
-    char cause[sizeof r->op->text];
-    memcpy(cause, r->op->text, sizeof cause);
     finish(r, recovery_explain(r, ERR_TIMED_OUT, "the %s is incomplete, and can be repeated: %.200s",
-                               r->op->only_check ? "check" : "recovery", cause));
+                               r->op->only_check ? "check" : "recovery", r->op->error->message));
 }
 
 void recoveries_close(struct cluster *c)

@@ -80,12 +80,10 @@ static struct cluster_op *detach(struct upgrade *u)
 
 static void prepend_rollback_warning(struct cluster_op *op)
 {
-    char cause[sizeof op->text];
-    memcpy(cause, op->text, sizeof cause);
-    (void)snprintf(
-        op->text, sizeof op->text,
+    async_explain(
+        &op->async,
         "the upgrade is incomplete and rollback is no longer possible; run the upgrade again (%.168s)",
-        cause);
+        op->error->message);
 }
 
 void upgrade_report_incomplete(struct cluster_op *op)
@@ -108,11 +106,12 @@ static void finish(struct upgrade *u, int status)
 /* Appends to the operation's message. */
 __attribute__((format(printf, 2, 3))) static void explain(struct upgrade *u, const char *format, ...)
 {
-    size_t used = strlen(u->op->message);
+    struct error addition;
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(u->op->text + used, sizeof u->op->text - used, format, arguments);
+    (void)error_vset(&addition, ERR_UPGRADE_BLOCKED, format, arguments);
     va_end(arguments);
+    async_explain(&u->op->async, "%s%s", u->op->error->message, addition.message);
 }
 
 /* ---- preparing ---- */

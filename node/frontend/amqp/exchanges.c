@@ -39,9 +39,9 @@ static void on_declared(struct definition_req *req, int status)
         const struct declaring *d = call->state;
         const struct exchange_meta *e = view_exchange(amqp_call_session(call), call->vhost, call->exchange);
         amqp_call_fail_difference(call, "exchange", call->exchange, d->exchange.declaration,
-                                  e != NULL ? e->declaration : (struct declaration){0}, req->message);
+                                  e != NULL ? e->declaration : (struct declaration){0}, req->error->message);
     } else {
-        amqp_call_fail_with(call, status, req->message);
+        amqp_call_fail_with(call, status, req->error->message);
     }
 }
 
@@ -95,7 +95,7 @@ static void on_deleted(struct definition_req *req, int status)
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "exchange '%s' in vhost '%s' in use", call->exchange,
                        call->vhost);
     else
-        amqp_call_fail_with(call, status, req->message);
+        amqp_call_fail_with(call, status, req->error->message);
 }
 
 void amqp_handle_exchange_delete(struct amqp_call *call)
@@ -195,7 +195,7 @@ static void on_binding_changed(struct definition_req *req, int status)
     /* The error must name the exchange that is missing. */
     if (b->meta.to_exchange && view_exchange(amqp_call_session(call), call->vhost, call->exchange) != NULL)
         strcpy(call->exchange, b->destination);
-    amqp_call_fail_with(call, status, req->message);
+    amqp_call_fail_with(call, status, req->error->message);
 }
 
 /* Returns false if it has failed the call. */

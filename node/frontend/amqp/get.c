@@ -157,7 +157,7 @@ static void on_queue_found(struct definition_req *req, int status)
     if (call == NULL)
         return;
     if (status != 0) {
-        amqp_call_fail_with(call, status, req->message);
+        amqp_call_fail_with(call, status, req->error->message);
         return;
     }
     if (queue_is_stream(amqp_call_session(call), req->queue_id)) {

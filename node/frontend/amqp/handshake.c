@@ -161,7 +161,7 @@ static void complete_open(struct amqp_connection *c, const struct definition_req
     } else if (status != 0) {
         enum amqp_reply code = amqp_reply_of(status);
         amqp_connection_fail(c, amqp_reply_closes_connection(code) ? code : AMQP_NOT_ALLOWED,
-                             AMQP_CONNECTION_OPEN, "%s", req->message);
+                             AMQP_CONNECTION_OPEN, "%s", req->error->message);
     } else if (admission_establish(&c->base)) {
         c->phase = AMQP_RUNNING;
         c->base.entry.describe = amqp_describe;

@@ -55,7 +55,7 @@ static void on_counted(struct inspect_req *req, int status)
     else if (status == ERR_UNKNOWN_QUEUE && d != NULL && d->attempts < DECLARE_ATTEMPTS_MAX)
         declare(call);
     else
-        amqp_call_fail_with(call, status, req->message);
+        amqp_call_fail_with(call, status, req->error->message);
 }
 
 static void fail_difference(struct amqp_call *call, const struct definition_req *req)
@@ -63,7 +63,7 @@ static void fail_difference(struct amqp_call *call, const struct definition_req 
     const struct declaring *d = call->state;
     const struct queue_meta *q = view_queue(amqp_call_session(call), req->queue_id);
     amqp_call_fail_difference(call, "queue", call->queue, d->declaration.declaration,
-                              q != NULL ? q->declaration : (struct declaration){0}, req->message);
+                              q != NULL ? q->declaration : (struct declaration){0}, req->error->message);
 }
 
 /* Completes both queue_declare and, for a passive declaration, queue_find. */
@@ -75,7 +75,7 @@ static void on_declared(struct definition_req *req, int status)
     if (status == ERR_DEFINITION_DIFFERS) {
         fail_difference(call, req);
     } else if (status != 0) {
-        amqp_call_fail_with(call, status, req->message);
+        amqp_call_fail_with(call, status, req->error->message);
     } else {
         /* Counting also waits for a new queue's leader, so the first publish is not delayed. */
         strcpy(call->queue, req->name);
@@ -195,7 +195,7 @@ static void on_removed(struct inspect_req *req, int status)
     if (call == NULL)
         return;
     expect_deletion(call, status == 0);
-    complete_removal(call, status, req->count, req->message);
+    complete_removal(call, status, req->count, req->error->message);
 }
 
 static void on_found_for_removal(struct definition_req *req, int status)
@@ -206,7 +206,7 @@ static void on_found_for_removal(struct definition_req *req, int status)
     const struct amqp_method *m = &call->method;
     expect_deletion(call, status == 0);
     if (status != 0)
-        complete_removal(call, status, 0, req->message);
+        complete_removal(call, status, 0, req->error->message);
     else if (m->kind == AMQP_QUEUE_PURGE)
         queue_purge(amqp_call_session(call), amqp_call_inspection(call), req->queue_id, on_removed);
     else

@@ -57,7 +57,7 @@ static void on_vhost_found(struct definition_req *req, int status)
         struct amqp1_connection *c = amqp1_connection_of(r->connection);
         c->opening = NULL;
         if (status != 0) {
-            amqp1_fail(c, amqp1_condition_of(status), "%s", req->message);
+            amqp1_fail(c, amqp1_condition_of(status), "%s", req->error->message);
         } else {
             c->req.data = c;
             c->destinations = destinations_open(&c->base.session, c->vhost);

@@ -357,16 +357,18 @@ void management_fail_difference(struct definition_req *req, const char *kind, st
 {
     struct api_call *call = req->data;
     struct amqp_difference d;
+    struct error error;
+    error_copy(&error, req->error);
     if (current.size > 0 &&
         amqp_declarations_differ(management_declaration(received), management_declaration(current), &d)) {
         struct amqp_text none = amqp_text_of("none"), given = d.received.data != NULL ? d.received : none,
                          stored = d.current.data != NULL ? d.current : none;
-        snprintf(req->text, sizeof(req->text),
-                 "inequivalent arg '%.*s' for %s '%s' in vhost '%s': received '%.*s' but current is '%.*s'",
-                 (int)d.name.size, d.name.data, kind, api_string(call, kind, ""), api_vhost(call),
-                 (int)given.size, given.data, (int)stored.size, stored.data);
+        error_set(&error, ERR_DEFINITION_DIFFERS,
+                  "inequivalent arg '%.*s' for %s '%s' in vhost '%s': received '%.*s' but current is '%.*s'",
+                  (int)d.name.size, d.name.data, kind, api_string(call, kind, ""), api_vhost(call),
+                  (int)given.size, given.data, (int)stored.size, stored.data);
     }
-    api_fail(call, ERR_DEFINITION_DIFFERS, req->message);
+    api_fail(call, ERR_DEFINITION_DIFFERS, error.message);
 }
 
 struct declaring {

@@ -18,5 +18,5 @@ void *native_group_call(struct request *r, size_t size, const char *group)
 
 void native_group_respond(struct group_req *req, int error)
 {
-    request_fail_routed(req->data, error, req->message, &req->call.route);
+    request_fail_routed(req->data, error, req->error->message, &req->call.route);
 }

@@ -25,7 +25,7 @@ static void respond_produced(struct request *r, const struct produce_call *call)
 
 static void respond_violated(struct request *r, const struct produce_call *call)
 {
-    Flotilla__Status status = status_make(ERR_CONTRACT_VIOLATED, call->message);
+    Flotilla__Status status = status_make(ERR_CONTRACT_VIOLATED, call->error->message);
     Flotilla__ProduceResponse response = FLOTILLA__PRODUCE_RESPONSE__INIT;
     Flotilla__RecordError errors[RECORD_ERRORS_MAX], *pointers[RECORD_ERRORS_MAX];
     for (size_t i = 0; i < call->record_error_count; i++) {
@@ -55,8 +55,8 @@ static void on_produced(struct produce_call *call, int status)
         LOG(r->server->logger, LOG_DEBUG, "produce failed", "error=%s acks=%d", error_name(status),
             call->acks);
         /* The native protocol reports a write to an internal topic as an invalid argument. */
-        request_fail_routed(r, status == ERR_INVALID_TOPIC ? ERR_INVALID_ARGUMENT : status, call->message,
-                            &call->partition.route);
+        request_fail_routed(r, status == ERR_INVALID_TOPIC ? ERR_INVALID_ARGUMENT : status,
+                            call->error->message, &call->partition.route);
     }
 }
 
@@ -114,7 +114,7 @@ void native_produce(struct request *r, const ProtobufCMessage *message)
 static void on_producer_id(struct producer_id_call *call, int status)
 {
     if (status != 0) {
-        request_fail(call->data, status, call->message);
+        request_fail(call->data, status, call->error->message);
         return;
     }
     Flotilla__Status ok = status_make(0, NULL);

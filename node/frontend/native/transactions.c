@@ -40,7 +40,7 @@ static bool check_producer(struct request *r, const Producer *producer)
 
 static void respond_status(struct transaction_req *req, int error)
 {
-    request_fail_routed(req->data, error, req->message, &req->route);
+    request_fail_routed(req->data, error, req->error->message, &req->route);
 }
 
 static Producer producer_of(int64_t id, int16_t epoch)

@@ -200,7 +200,7 @@ static void on_caught_up(struct admin_req *req, int status)
     if (!pulsar_call_resume(call))
         return;
     if (status != 0)
-        pulsar_call_fail(call, PULSAR__CODE__NOT_READY, req->message);
+        pulsar_call_fail(call, PULSAR__CODE__NOT_READY, req->error->message);
     else if (names_namespace(call))
         list_topics(call);
     else

@@ -222,7 +222,7 @@ static void on_queue_found(struct definition_req *req, int status)
     struct sqs_request *r = container_of(req, struct sqs_request, find);
     r->call.queue_id = req->queue_id;
     if (status != 0)
-        fail_with_status(r, status, req->message);
+        fail_with_status(r, status, req->error->message);
     else
         run_action(r);
 }

@@ -151,12 +151,14 @@ static void on_vhost_found(struct definition_req *req, int status)
     r->cancel = NULL;
     const char *host = container_of(req, struct lookup, req)->vhost;
     strcpy(c->vhost, status == 0 ? host : VHOST_DEFAULT);
+    struct error error;
+    error_copy(&error, req->error);
     if (status == ERR_UNKNOWN_VHOST && names_server(c, host))
         status = 0;
     else if (status == ERR_UNKNOWN_VHOST)
-        snprintf(req->text, sizeof req->text,
-                 "no virtual host '%s'; create it, or set the header host to / for the default one", host);
-    stomp_resume(c, status, req->message);
+        error_set(&error, status,
+                  "no virtual host '%s'; create it, or set the header host to / for the default one", host);
+    stomp_resume(c, status, error.message);
 }
 
 static void cancel_lookup(struct request *r)

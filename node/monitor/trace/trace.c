@@ -265,7 +265,7 @@ int trace_start(struct tracer *tracer, const struct session *session, struct tra
                         .started_ns = env_now_ns(s->env),
                         .req = req};
     req->cb = cb;
-    async_begin(&req->async, &trace_type, s->env, NULL);
+    async_begin(&req->async, &trace_type, s->env);
     findings_init(&t->findings);
     t->request.id.len = id_size;
     t->request.id.data = findings_copy(&t->findings, id, id_size);

@@ -54,7 +54,7 @@ static void audit_change(const struct change *c, const char *resource, const cha
     if (c->is_delegated)
         append(detail, "%sas a delegate", content[0] != '\0' ? "; " : "");
     if (op->status != 0)
-        append(detail, "%s%s: %s", detail[0] != '\0' ? "; " : "", error_name(op->status), op->message);
+        append(detail, "%s%s: %s", detail[0] != '\0' ? "; " : "", error_name(op->status), op->error->message);
     access_audit(&c->session, (struct audit_event){.kind = AUDIT_CHANGE,
                                                    .operation = c->operation,
                                                    .resource = resource,
@@ -97,12 +97,12 @@ static void on_done(struct cluster_op *op)
 __attribute__((format(printf, 3, 4))) static void reject(struct change *c, int status, const char *format,
                                                          ...)
 {
-    char message[sizeof c->req->op.text];
+    struct error error;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(message, sizeof(message), format, arguments);
+    error_vset(&error, status, format, arguments);
     va_end(arguments);
-    cluster_op_resolve(&c->req->op, c->session.service->env, status, message, on_done);
+    cluster_op_resolve(&c->req->op, c->session.service->env, status, error.message, on_done);
 }
 
 /* Starts a change that needs `right` on the cluster. Returns NULL if the call has been rejected. */

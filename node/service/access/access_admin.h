@@ -8,7 +8,7 @@
  * With access-control off, the calls for users and ACLs fail with ERR_SECURITY_DISABLED. Quotas always work.
  * A denial takes precedence over that error. Every call fails with ERR_NOT_READY until access_is_ready.
  *
- * A successful change is in effect on every live node, unless the request's `message` names some that are
+ * A successful change is in effect on every live node, unless the request's `error` names some that are
  * late. A change takes effect at most once, even if it is forwarded again after a lost response. It fails
  * with ERR_TOO_LARGE at a limit of metadata_access.h. The arguments and the session are not used after the
  * submitting call returns. */

@@ -57,7 +57,7 @@ void admin_req_begin(const struct session *session, struct admin_req *req, admin
                               .op = {.data = req,
                                      .timeout_ms = admin_timeout_ms(req->timeout_ms),
                                      .only_check = req->validate_only}};
-    async_begin(&req->async, &admin_type, session->service->env, req->op.text);
+    async_begin(&req->async, &admin_type, session->service->env);
     async_submitted(&req->async); /* `op` asserts that it does not complete within the call. */
 }
 
@@ -69,6 +69,7 @@ static void on_done(struct cluster_op *op)
     req->feature_level = op->feature_level;
     free(req->scratch);
     access_change_end(req->change, op->status);
+    async_explain_with(&req->async, op->error);
     async_complete(&req->async, op->status);
 }
 
@@ -82,7 +83,7 @@ static void finish_locally(struct service *s, struct admin_req *req, int status,
 static bool require(const struct session *session, struct admin_req *req, enum acl_operation operation,
                     enum acl_resource resource, const char *name)
 {
-    char message[sizeof(req->op.text)];
+    char message[ERROR_MESSAGE_SIZE];
     int denial = authorize(session, operation, resource, name);
     if (denial == 0)
         return true;
@@ -122,7 +123,7 @@ void admin_catch_up(const struct session *session, struct admin_req *req, admin_
 static bool require_subjects(const struct session *session, struct admin_req *req,
                              const struct topic_spec *spec)
 {
-    char message[sizeof(req->op.text)];
+    char message[ERROR_MESSAGE_SIZE];
     int status = 0;
     for (size_t i = 0; i < spec->config_count && status == 0; i++)
         if (strcmp(spec->config[i].name, TOPIC_SUBJECTS) == 0 && spec->config[i].value != NULL)
@@ -497,10 +498,11 @@ void admin_drain_node(const struct session *session, struct admin_req *req, uint
 static void on_removal_done(struct cluster_op *op)
 {
     struct node_removal *removal = container_of(op, struct node_removal, req.op);
+    struct error missing;
     if (op->status == 0 &&
         cluster_describe_departure(removal->service->cluster, removal->node_id, &removal->departure) != 0) {
-        op->status = ERR_NOT_FOUND;
-        snprintf(op->text, sizeof(op->text), "there is no node %" PRIu32, removal->node_id);
+        op->error = &missing;
+        op->status = error_set(&missing, ERR_NOT_FOUND, "there is no node %" PRIu32, removal->node_id);
     }
     on_done(op);
 }

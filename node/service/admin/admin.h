@@ -25,8 +25,8 @@ struct audited_change;
 typedef void (*admin_cb)(struct admin_req *req, int status);
 
 struct admin_req {
-    /* For `timeout_ms`, see admin_timeout_ms. `message` may be a remark on a success, and lives as long as
-     * the request. A canceled request runs to its end. */
+    /* For `timeout_ms`, see admin_timeout_ms. `error` may hold a remark on a success. A canceled request runs
+     * to its end. */
     ASYNC_HEADER;
 
     /* Set by the caller. */

@@ -26,22 +26,18 @@ static void audit_limits(const struct session *session, const struct throttle_li
     access_change_end(access_change_begin(session, "throttle-node", "node", node, detail), 0);
 }
 
-static int check(const struct session *session, uint64_t min, uint64_t max, const char **message)
+static int check(const struct session *session, uint64_t min, uint64_t max, struct error *error)
 {
     int denial =
         authorize(session, min != 0 || max != 0 ? ACL_OPERATE : ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (denial != 0) {
-        *message = error_text(denial);
-        return denial;
-    }
-    if (!is_in_range(min) || !is_in_range(max)) {
-        *message = "a throttle limit must be between 1MiB and 64GiB per second";
-        return ERR_INVALID_ARGUMENT;
-    }
-    if (min > (max != 0 ? max : session->service->throttle->limits.max)) {
-        *message = "the minimum exceeds the maximum; raise the maximum as well";
-        return ERR_INVALID_ARGUMENT;
-    }
+    if (denial != 0)
+        return error_set(error, denial, "%s", error_text(denial));
+    if (!is_in_range(min) || !is_in_range(max))
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "a throttle limit must be between 1MiB and 64GiB per second");
+    if (min > (max != 0 ? max : session->service->throttle->limits.max))
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the minimum exceeds the maximum; raise the maximum as well");
     return 0;
 }
 
@@ -62,7 +58,10 @@ ASYNC_DEFINE_DELIVER(deliver, struct background_io_req)
 static void on_cores_throttled(void *data, const struct sibling_result *results, size_t count)
 {
     struct background_io_req *req = data;
-    int status = siblings_check(results, count, req->text, sizeof(req->text));
+    struct error error;
+    int status = siblings_check(results, count, error.message, sizeof(error.message));
+    if (status != 0)
+        async_explain_text(&req->async, error.message);
     for (size_t i = 0; status == 0 && i < count; i++)
         req->state.rate += results[i].response->throttle_rate;
     req->state.rate /= count + 1;
@@ -94,11 +93,13 @@ void admin_throttle(const struct session *session, struct background_io_req *req
 {
     static const struct async_type type = {.deliver = deliver};
     req->cb = cb;
-    async_begin(&req->async, &type, session->service->env, req->text);
-    int status = check(session, min, max, &req->message);
-    if (status != 0)
-        async_complete_later(&req->async, status);
-    else
+    async_begin(&req->async, &type, session->service->env);
+    struct error error;
+    if (check(session, min, max, &error) != 0) {
+        async_explain_with(&req->async, &error);
+        async_complete_later(&req->async, error.code);
+    } else {
         throttle_cores(session, req, min, max);
+    }
     async_submitted(&req->async);
 }

@@ -21,7 +21,6 @@ struct background_io_req {
 
     /* Private. */
     void (*cb)(struct background_io_req *req, int status);
-    char text[200];
 };
 /* Sets the limits on all cores; 0 leaves a limit unchanged. A maximum below the minimum also lowers the
  * minimum in effect, until the maximum is raised again. After ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT,

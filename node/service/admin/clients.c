@@ -78,7 +78,7 @@ static const struct async_type status_type = {.deliver = deliver};
 
 static void reject(struct service *s, struct clients_req *req, int status)
 {
-    async_begin(&req->async, &status_type, s->env, NULL);
+    async_begin(&req->async, &status_type, s->env);
     async_complete_later(&req->async, status);
     async_submitted(&req->async);
 }
@@ -227,7 +227,7 @@ void clients_list(const struct session *session, struct clients_req *req, const 
     struct client_listing *l = memory_zalloc(sizeof(*l) + count * sizeof(l->nodes[0]));
     *l = (struct client_listing){req, skip, limit, .pending = 1, .node_count = count};
     req->listing = l;
-    async_begin(&req->async, &page_type, s->env, NULL);
+    async_begin(&req->async, &page_type, s->env);
     for (unsigned i = 0; i < count; i++)
         l->nodes[i].id = cluster_peer_at(s->cluster, i).id;
     qsort(l->nodes, count, sizeof(l->nodes[0]), compare_by_host);
@@ -297,7 +297,7 @@ static void on_disconnected(struct rpc_request *req, int status, const struct rp
     struct async *a = req->data;
     free(d);
     if (status == ERR_NOT_FOUND)
-        a->message = "no open connection has this id; list the connections again";
+        async_explain_text(a, "no open connection has this id; list the connections again");
     async_complete_soon(a, status);
 }
 
@@ -313,7 +313,7 @@ void clients_disconnect(const struct session *session, struct clients_req *req, 
     struct disconnection *d = memory_alloc(sizeof(*d));
     *d = (struct disconnection){{.data = &req->async},
                                 access_change_begin(session, "close-connection", "connection", id, "")};
-    async_begin(&req->async, &status_type, s->env, NULL);
+    async_begin(&req->async, &status_type, s->env);
     uint32_t node_id = clients_node_of_id(id);
     if (node_id == s->config->node_id || !cluster_has_peer(s->cluster, node_id) || strlen(id) >= ID_SIZE) {
         on_disconnected(&d->request, disconnect_local(s, id), NULL);

@@ -77,7 +77,7 @@ int admin_elect_leaders(const struct session *session, struct election_req *req,
         return denial;
     req->service = s;
     req->cb = cb;
-    async_begin(&req->async, &election_type, s->env, NULL);
+    async_begin(&req->async, &election_type, s->env);
     req->deadline_ns = env_now_ns(s->env) + admin_timeout_ms(req->timeout_ms) * NS_PER_MS;
     for (size_t i = 0; i < req->count; i++)
         req->partitions[i].outcome = first_outcome(req, &req->partitions[i]);

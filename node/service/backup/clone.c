@@ -13,13 +13,13 @@
 static void finish(struct clone_req *req, int status, const char *message)
 {
     access_change_end(req->change, status);
-    snprintf(req->text, sizeof req->text, "%s", message != NULL ? message : "");
+    async_explain_text(&req->async, message);
     async_complete_soon(&req->async, status);
 }
 
 static void on_changed(struct cluster_op *op)
 {
-    finish(container_of(op, struct clone_req, op), op->status, op->message);
+    finish(container_of(op, struct clone_req, op), op->status, op->error->message);
 }
 
 ASYNC_DEFINE_DELIVER(deliver, struct clone_req)
@@ -39,7 +39,7 @@ static void submit(const struct session *session, struct clone_req *req,
     int status = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     req->service = session->service;
     req->cb = cb;
-    async_begin(&req->async, &copy_type, session->service->env, req->text);
+    async_begin(&req->async, &copy_type, session->service->env);
     if (status == 0 && req->service->is_stopped)
         status = ERR_SHUTTING_DOWN;
     if (status == 0 && !view_is_loaded(req->service))
@@ -111,7 +111,8 @@ void admin_start_clone(const struct session *session, struct clone_req *req, clo
 static void on_aborted(struct cluster_op *op)
 {
     finish(container_of(op, struct clone_req, op), op->status,
-           op->status == ERR_CONFLICT ? "the clone is complete; delete it like any other" : op->message);
+           op->status == ERR_CONFLICT ? "the clone is complete; delete it like any other"
+                                      : op->error->message);
 }
 
 static void abort_job(const struct session *session, struct clone_req *req)

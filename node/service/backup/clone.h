@@ -26,7 +26,6 @@ struct clone_req {
     bool is_planning;
     struct audited_change *change;
     struct cluster_op op;
-    char text[700]; /* The storage of `message`. */
 };
 
 /* Both need the right to alter the cluster. A cluster runs one job at a time. */

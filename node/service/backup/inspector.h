@@ -34,7 +34,7 @@ struct listing_result {
     } restore_points[LISTED_RESTORE_POINTS_MAX]; /* Newest first. */
     unsigned count;
 };
-/* After a success, `message` names the bad cut that has ended the listing early, if any. */
+/* After a success, `error` names the bad cut that has ended the listing early, if any. */
 struct listing_req {
     ASYNC_HEADER;
     const struct listing_result *result; /* Valid during the callback, after a success. */
@@ -42,7 +42,6 @@ struct listing_req {
     /* Private. */
     void (*cb)(struct listing_req *req, int status);
     struct listing *listing;
-    char text[INSPECTOR_MESSAGE_SIZE];
 };
 
 /* Uses the session and the query only during this call. */

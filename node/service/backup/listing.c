@@ -38,8 +38,7 @@ static void destroy(struct listing *l)
 static void finish(struct listing *l, int status)
 {
     if (status != 0)
-        snprintf(l->req->text, sizeof l->req->text, "%s",
-                 l->read.message[0] != '\0' ? l->read.message : l->search.message);
+        async_explain_text(&l->req->async, l->read.message[0] != '\0' ? l->read.message : l->search.message);
     l->result.newest = l->search.newest;
     l->req->result = &l->result;
     /* Clients would take these two errors for a failure of the node, and for a lack of their own rights. */
@@ -141,7 +140,7 @@ static void on_walked(struct history_req *req, int status)
     struct listing *l = req->data;
     const Flotilla__Archive__Header *h = req->found;
     if (is_bad_cut(status)) {
-        snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
+        async_explain_text(&l->req->async, req->message);
         note_bad_cut(l, req->bad_cut);
     } else if (status != 0) {
         finish(l, status);
@@ -163,7 +162,7 @@ static void on_found(struct history_req *req, int status)
     struct listing *l = req->data;
     if (status == ERR_CORRUPT && req->newest == NULL && req->bad_cut > req->oldest_cut) {
         /* The restore points before a damaged newest cut are what the operator needs now. */
-        snprintf(l->req->text, sizeof l->req->text, "%s", req->message);
+        async_explain_text(&l->req->async, req->message);
         history_load(req, l->bucket,
                      (struct history_query){.target = HISTORY_RESTORE_POINT,
                                             .number = req->bad_cut,
@@ -180,9 +179,9 @@ static void on_found(struct history_req *req, int status)
         on_walked(req, status);
 }
 
-static int start(const struct session *session, struct listing_req *req, const struct listing_query *query)
+static int start(const struct session *session, struct listing_req *req, const struct listing_query *query,
+                 char *message)
 {
-    char *message = req->text;
     struct service *s = session->service;
     struct bucket *bucket;
     int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_MONITOR, message);
@@ -219,7 +218,7 @@ static void cancel(struct async *a)
     if (async_is_completing(a))
         return;
     destroy(req->listing);
-    req->text[0] = '\0';
+    async_explain_text(&req->async, NULL);
     async_complete_later(a, ERR_CANCELED);
 }
 
@@ -228,9 +227,12 @@ void listing_start(const struct session *session, struct listing_req *req, const
 {
     static const struct async_type type = {.deliver = deliver, .cancel = cancel};
     req->cb = cb;
-    async_begin(&req->async, &type, session->service->env, req->text);
-    int status = start(session, req, query);
-    if (status != 0)
+    async_begin(&req->async, &type, session->service->env);
+    char message[INSPECTOR_MESSAGE_SIZE];
+    int status = start(session, req, query, message);
+    if (status != 0) {
+        async_explain_text(&req->async, message);
         async_complete_later(&req->async, status);
+    }
     async_submitted(&req->async);
 }

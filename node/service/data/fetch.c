@@ -307,7 +307,7 @@ void service_fetch(const struct session *session, struct fetch_call *call,
     call->op = f;
     f->call = call;
     call->cb = cb;
-    async_begin(&call->async, &fetch_type, session->service->env, NULL);
+    async_begin(&call->async, &fetch_type, session->service->env);
     f->service = session->service;
     f->session = session;
     f->max_bytes = min_size(min_size(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(session));

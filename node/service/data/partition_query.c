@@ -326,7 +326,7 @@ static void start(const struct session *session, struct partition_query *query,
     struct service *s = session->service;
     struct fair_hold slot = {0};
     bool is_admitted = session_take(session, POOL_PARTITION_QUERIES, 1, &slot);
-    async_begin(&query->async, &query_type, s->env, NULL);
+    async_begin(&query->async, &query_type, s->env);
     query->cb = cb;
     struct pending_query *p = query->pending = memory_alloc(sizeof *p);
     *p = (struct pending_query){.query = query,

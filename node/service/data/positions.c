@@ -70,7 +70,7 @@ void service_list_offset(const struct session *session, struct list_offset_call 
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_DESCRIBE, .run = run_list, .done = list_done};
-    async_begin(&call->async, &list_type, session->service->env, NULL);
+    async_begin(&call->async, &list_type, session->service->env);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
     async_submitted(&call->async);
@@ -293,7 +293,7 @@ void service_find_epoch_end(const struct session *session, struct epoch_end_call
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_DESCRIBE, .run = run_epoch, .done = epoch_done};
-    async_begin(&call->async, &epoch_type, session->service->env, NULL);
+    async_begin(&call->async, &epoch_type, session->service->env);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
     async_submitted(&call->async);

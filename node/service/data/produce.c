@@ -102,9 +102,9 @@ static void done(struct partition_call *base, int status)
         call->is_duplicate = call->req.duplicate;
         call->durability = call->req.durability;
     } else if (status == call->rejection) {
-        call->message = call->rejection_message;
+        async_explain_text(&call->async, call->rejection_message);
     } else if (status == ERR_INVALID_TOPIC) {
-        call->message = "this topic is internal: only the nodes write to it";
+        async_explain_text(&call->async, "this topic is internal: only the nodes write to it");
     }
     if (status != call->rejection)
         call->record_error_count = 0;
@@ -126,7 +126,7 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
 {
     static const struct partition_call_ops ops = {
         .operation = ACL_WRITE, .ordered = true, .run = run, .done = done};
-    async_begin(&call->async, &produce_type, session->service->env, NULL);
+    async_begin(&call->async, &produce_type, session->service->env);
     call->cb = cb;
     call->rejection = 0;
     call->record_error_count = 0;
@@ -157,6 +157,7 @@ static void on_allocated(struct cluster_op *op)
 {
     struct producer_id_call *call = container_of(op, struct producer_id_call, op);
     call->producer_id = op->producer_id;
+    async_explain_with(&call->async, op->error);
     async_complete(&call->async, op->status);
 }
 
@@ -167,7 +168,7 @@ int service_new_producer_id(const struct session *session, struct producer_id_ca
     if (denial != 0)
         return denial;
     call->cb = cb;
-    async_begin(&call->async, &id_type, session->service->env, call->op.text);
+    async_begin(&call->async, &id_type, session->service->env);
     cluster_new_producer_id(session->service->cluster, &call->op, on_allocated);
     async_submitted(&call->async);
     return 0;

@@ -31,8 +31,8 @@ struct produce_call {
     int64_t log_start_offset;   /* -1 if it is unknown. */
     int durability;             /* The acks level that the write has reached. */
     bool is_duplicate;          /* True if the partition had the batch already. */
-    /* If single records have caused the error, the first of them in ascending order. They and `message` are
-     * then valid only during the callback. */
+    /* If single records have caused the error, the first of them in ascending order. They are valid
+     * only during the callback. */
     const struct record_error *record_errors;
     size_t record_error_count;
 

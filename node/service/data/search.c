@@ -374,7 +374,7 @@ void service_search(const struct session *session, struct search_step *step,
     struct search_op *op = memory_alloc(sizeof(*op));
     *op = (struct search_op){.session = session, .step = step};
     step->cb = cb;
-    async_begin(&step->async, &search_type, session->service->env, NULL);
+    async_begin(&step->async, &search_type, session->service->env);
     list_init(&op->matches);
     step->is_complete = step->has_timestamp = false;
     step->scanned = 0;

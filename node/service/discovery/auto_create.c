@@ -17,6 +17,7 @@ struct missing_topic {
     struct list node;
     struct admin_req admin;
     int status;
+    const char *reason; /* For `status`, in the arena; or NULL. */
     int denial; /* Set if the topic would have been created, but the session lacks the right. */
     char name[];
 };
@@ -85,7 +86,7 @@ static void log_rejection(struct service *s, const struct missing_topic *topic)
     char quoted[512];
     LOG_LIMITED(&s->sessions.quota_log, env_now_ms(s->env), "", s->logger, LOG_WARN,
                 "cannot create a topic automatically", "topic=%s reason=%s", topic->name,
-                logger_quote(quoted, sizeof quoted, topic->admin.message));
+                logger_quote(quoted, sizeof quoted, topic->admin.error->message));
 }
 
 static void on_topic_done(struct admin_req *admin, int status)
@@ -93,6 +94,8 @@ static void on_topic_done(struct admin_req *admin, int status)
     struct auto_create_req *req = admin->data;
     struct missing_topic *topic = container_of(admin, struct missing_topic, admin);
     topic->status = status;
+    if (status != 0)
+        topic->reason = arena_strndup(req->arena, admin->error->message, strlen(admin->error->message));
     if (req->may_create && topic->denial == 0 &&
         (status == ERR_INVALID_PARTITIONS || status == ERR_INVALID_REPLICATION || status == ERR_TOO_LARGE))
         log_rejection(req->service, topic);
@@ -143,7 +146,7 @@ bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_creat
     static const struct async_type type = {.deliver = deliver};
     if (req->count == 0)
         return false;
-    async_begin(&req->async, &type, req->service->env, NULL);
+    async_begin(&req->async, &type, req->service->env);
     req->cb = cb;
     req->pending = req->count;
     LIST_FOR_EACH (node, &req->topics)
@@ -173,7 +176,7 @@ const char *auto_create_reason(const struct auto_create_req *req, const char *na
         return "it does not exist, and the node's auto-create-topics is off; use `flotilla topic create`";
     if (topic != NULL && topic->denial == error)
         return "it does not exist, and this user lacks the right to create it";
-    return topic != NULL && topic->status == error ? topic->admin.message : NULL;
+    return topic != NULL && topic->status == error ? topic->reason : NULL;
 }
 
 bool auto_create_awaits_metadata(const struct auto_create_req *req)

@@ -70,7 +70,7 @@ static void on_committed(struct offsets_commit_req *commit, int status)
 {
     struct group_req *base = commit->data;
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
-    base->message = commit->message;
+    async_explain_text(&base->async, commit->message);
     if (req->classic_member != NULL && poller_error(req, status) != KAFKA_ERR_NONE) {
         req->classic_member->error = poller_error(req, status);
         req->accepted = false;
@@ -142,7 +142,7 @@ static void on_transaction_joined(struct transaction_join_req *join, int status)
     struct group_req *base = join->data;
     struct partition *partition = group_req_partition(base);
     if (join->message != NULL)
-        base->message = join->message;
+        async_explain_text(&base->async, join->message);
     free((char *)join->user);
     free(join);
     if (status == 0)
@@ -185,7 +185,7 @@ static bool admit_move_back(struct group_req *base)
     enum { END_OF_INPUT_WAIT_MS = 2 }; /* The end of the input is reported by the read after the request. */
     if (!base->session->is_leaving)
         return !router_delay(&base->call, END_OF_INPUT_WAIT_MS);
-    base->message = "a commit cannot move an offset back after its client has disconnected";
+    async_explain_text(&base->async, "a commit cannot move an offset back after its client has disconnected");
     group_req_finish(base, ERR_CANCELED);
     return false;
 }
@@ -198,7 +198,7 @@ static void run_commit(struct group_req *base, struct partition *partition,
 {
     const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     if (is_late_copy(req)) {
-        base->message = "a copied offset is rejected after the topic's cutover";
+        async_explain_text(&base->async, "a copied offset is rejected after the topic's cutover");
         group_req_finish(base, ERR_INVALID_CONFIG);
         return;
     }

@@ -88,7 +88,7 @@ bool group_req_may_grow(struct group_req *req, const struct group_coordinator *c
                                               .context = &(struct table){req->service, coordinator, space}};
     if (creators_admit(req->session, &creation))
         return true;
-    req->message = message;
+    async_explain_text(&req->async, message);
     group_req_finish(req, space == SPACE_OFFSETS ? ERR_TOO_LARGE : ERR_GROUP_FULL);
     return false;
 }
@@ -123,7 +123,8 @@ bool group_req_may_add_pending(struct group_req *req, const struct group_coordin
                                               .context = coordinator};
     if (creators_admit(req->session, &creation))
         return true;
-    req->message = "the user has its share of the limit pending_offset_bytes; end transactions sooner";
+    async_explain_text(&req->async,
+                       "the user has its share of the limit pending_offset_bytes; end transactions sooner");
     group_req_finish(req, creation.cost > 0.5 ? ERR_TOO_LARGE : ERR_OVERLOADED);
     return false;
 }

@@ -43,7 +43,7 @@ struct group_coordinator *group_local_coordinator(const struct service *s, const
 /* Starts a call about a named group. Every such call passes through here, and is checked against `op`. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
                      group_cb cb);
-/* Fails a call with invalid arguments, in place of group_req_start. `message` is static. */
+/* Fails a call with invalid arguments, in place of group_req_start. Copies `message`. */
 void group_req_reject(const struct session *session, struct group_req *req, int status, const char *message,
                       group_cb cb);
 /* Checks the call's rights again after a wait. Returns 0, a denial, or ERR_CANCELED if it has no session. */

@@ -49,6 +49,7 @@ int group_find_coordinator(const struct session *session, const char *group, uin
 static void deliver(struct async *a)
 {
     struct group_req *req = container_of(a, struct group_req, async);
+    struct error rejection;
     int status = a->status;
     req->is_routed = false;
     env_task_stop(req->service->env, &req->task);
@@ -56,8 +57,11 @@ static void deliver(struct async *a)
         access_remove_observer(&req->observer);
     req->waits_at_coordinator = false;
     if (status == ERR_NOT_PRIMARY && !req->service->is_stopped) {
-        req->message = cluster_error_text(req->service->cluster, status);
-        status = cluster_consumer_error(req->service->cluster, status);
+        const struct cluster *c = req->service->cluster;
+        status =
+            error_set(&rejection, cluster_consumer_error(c, status), "%s", cluster_error_text(c, status));
+        a->status = status;
+        a->error = &rejection;
     }
     access_change_end(req->change, status);
     req->cb(req, status);
@@ -172,7 +176,7 @@ static bool is_within_share(struct group_req *req, const struct group_coordinato
         .context = &(struct group_limit){coordinator, req->service->config->max_groups}};
     bool is_admitted = creators_admit(req->session, &creation);
     if (!is_admitted)
-        req->message = message;
+        async_explain_text(&req->async, message);
     return is_admitted;
 }
 
@@ -186,7 +190,8 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     if (req->op->creates_group && share_group_exists(req->service, req->group)) {
-        req->message = "the group is a share group, not a consumer group; use another group id";
+        async_explain_text(&req->async,
+                           "the group is a share group, not a consumer group; use another group id");
         group_req_finish(req, ERR_UNKNOWN_GROUP);
         return;
     }
@@ -215,7 +220,7 @@ static void route(struct group_req *req)
 {
     const struct topic_meta *topic = offsets_topic(req->service);
     if (topic == NULL) {
-        req->message = "the cluster has not created " OFFSETS_TOPIC " yet";
+        async_explain_text(&req->async, "the cluster has not created " OFFSETS_TOPIC " yet");
         async_complete_later(&req->async, ERR_LEADER_NOT_AVAILABLE);
         return;
     }
@@ -260,8 +265,8 @@ void group_req_reject(const struct session *session, struct group_req *req, int 
 {
     req->service = session->service;
     req->cb = cb;
-    async_begin(&req->async, &group_type, session->service->env, NULL);
-    req->message = message;
+    async_begin(&req->async, &group_type, session->service->env);
+    async_explain_text(&req->async, message);
     async_complete_later(&req->async, status);
     async_submitted(&req->async);
 }
@@ -274,7 +279,7 @@ void group_req_start(const struct session *session, struct group_req *req, const
     req->session = session;
     req->service = session->service;
     req->cb = cb;
-    async_begin(&req->async, &group_type, session->service->env, NULL);
+    async_begin(&req->async, &group_type, session->service->env);
     int status = req->group != NULL ? group_req_authorize(req) : ERR_INVALID_GROUP;
     if (status == 0 && !name_is_valid(req->group, op->name_rule))
         status = ERR_INVALID_GROUP;

@@ -135,7 +135,7 @@ void service_measure_lag(const struct session *session, struct lag_call *call,
                          void (*cb)(struct lag_call *call, int status))
 {
     static const struct partition_call_ops ops = {.operation = ACL_DESCRIBE, .run = run, .done = done};
-    async_begin(&call->async, &lag_type, session->service->env, NULL);
+    async_begin(&call->async, &lag_type, session->service->env);
     call->cb = cb;
     router_start(&call->partition, session, &ops);
     async_submitted(&call->async);

@@ -46,8 +46,7 @@ bool native_members_push(void *data, struct engine_connection *connection, const
 static void on_responded(struct group_req *base, int status, const char *message, int64_t epoch)
 {
     struct member_req *req = container_of(base, struct member_req, base);
-    snprintf(req->message, sizeof(req->message), "%s", message != NULL ? message : "");
-    req->base.message = req->message;
+    async_explain_text(&req->base.async, message);
     req->epoch = epoch;
     group_req_finish(&req->base, status);
 }
@@ -133,7 +132,7 @@ static void run_join(struct group_req *base, struct partition *partition,
                                .request = base};
     (void)partition;
     if (join.value == NULL) {
-        base->message = "a string is not valid UTF-8";
+        async_explain_text(&base->async, "a string is not valid UTF-8");
         group_req_finish(base, ERR_INVALID_ARGUMENT);
         return;
     }

@@ -49,7 +49,6 @@ struct member_req {
 
     /* Private. */
     struct member_channel *channel;
-    char message[200];
 };
 
 /* Joins a group, and completes once the membership is committed. Assignments follow through `channel`, which

@@ -47,7 +47,7 @@ static bool check_regex(struct group_poll_req *req)
         return true;
     struct topic_regex *regex = topic_regex_create(req->poll.regex, problem, sizeof(problem));
     if (regex == NULL) {
-        snprintf(req->message, sizeof(req->message), "the regular expression is invalid: %s", problem);
+        async_explain(&req->read.base.async, "the regular expression is invalid: %s", problem);
         return false;
     }
     topic_regex_destroy(regex);
@@ -73,7 +73,7 @@ void polling_members_polled(void *data, struct engine_poll *poll, int status, co
     struct group_req *base = &req->read.base;
     struct partition *partition = ends_membership(status) ? group_req_partition(base) : NULL;
     (void)data;
-    base->message = message;
+    async_explain_text(&base->async, message);
     if (partition == NULL) {
         group_req_finish(base, status);
         return;
@@ -97,7 +97,6 @@ static void run_poll(struct group_req *base, struct partition *partition,
     if (!group_req_may_grow(base, coordinator, SPACE_NATIVE_MEMBERS, growth))
         return;
     if (!check_regex(req)) {
-        base->message = req->message;
         group_req_finish(base, ERR_INVALID_PATTERN);
     } else {
         /* The engine reads the client's identity only during this call. */

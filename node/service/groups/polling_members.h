@@ -13,7 +13,6 @@ struct group_poll_req {
     /* Private. */
     int rejection;
     char host[SESSION_PEER_SIZE];
-    char message[200];
 };
 
 /* Joins a group, renews or changes the membership, or ends it, and completes once any change is committed.

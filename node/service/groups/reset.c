@@ -15,20 +15,21 @@ static int add_topic(struct group_reset_req *req, const char *name)
     if (denial != 0)
         return denial;
     if (topic == NULL) {
-        snprintf(req->message, sizeof(req->message), "there is no topic %s", name);
+        async_explain(&req->read.base.async, "there is no topic %s", name);
         return view_missing_error(req->read.base.service, ERR_UNKNOWN_TOPIC);
     }
     if (req->partition >= topic->partition_count) {
         if (req->topic_count == 0)
             return 0;
-        snprintf(req->message, sizeof(req->message), "topic %s has no partition %lld: it has %u", name,
-                 (long long)req->partition, (unsigned)topic->partition_count);
+        async_explain(&req->read.base.async, "topic %s has no partition %lld: it has %u", name,
+                      (long long)req->partition, (unsigned)topic->partition_count);
         return view_missing_error(req->read.base.service, ERR_UNKNOWN_PARTITION);
     }
     uint32_t first = req->partition >= 0 ? (uint32_t)req->partition : 0;
     uint32_t count = req->partition >= 0 ? 1 : topic->partition_count;
     if (req->count + count > OFFSETS_COMMIT_MAX) {
-        req->read.base.message = "there are too many partitions for one commit; select fewer";
+        async_explain_text(&req->read.base.async,
+                           "there are too many partitions for one commit; select fewer");
         return ERR_TOO_LARGE;
     }
     req->resets = memory_realloc(req->resets, (req->count + count) * sizeof(*req->resets));
@@ -70,7 +71,9 @@ static int reject_empty_plan(struct group_req *base, struct group_coordinator *c
     if ((coordinator_find_group(coordinator, base->group, &native) && native.members > 0) ||
         classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
         return ERR_GROUP_NOT_EMPTY;
-    base->message = "it has no matching offsets to move; give a topic and a position to set initial offsets";
+    async_explain_text(
+        &base->async,
+        "it has no matching offsets to move; give a topic and a position to set initial offsets");
     return ERR_UNKNOWN_GROUP;
 }
 
@@ -95,7 +98,6 @@ static void prepare_offsets(struct group_reset_req *req)
 static void plan(struct group_read_req *read)
 {
     struct group_reset_req *req = container_of(read, struct group_reset_req, read);
-    read->base.message = req->message;
     int status = req->topic_count == 0 ? add_committed_topics(req) : 0;
     for (size_t i = 0; status == 0 && i < req->topic_count; i++)
         status = add_topic(req, req->topics[i]);

@@ -31,7 +31,6 @@ struct group_reset_req {
     /* Private. */
     struct offset_commit *offsets;
     struct group_commit_req commit;
-    char message[TOPIC_NAME_MAX + 64];
 };
 
 /* Selects the partitions. Can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION or

@@ -41,7 +41,7 @@ int share_group_check(struct group_req *req)
         return ERR_LEADER_NOT_AVAILABLE;
     if (!coordinator_knows_group(coordinator, req->group))
         return 0;
-    req->message = "the group is a consumer group, not a share group; use another group id";
+    async_explain_text(&req->async, "the group is a consumer group, not a share group; use another group id");
     return ERR_UNKNOWN_GROUP;
 }
 
@@ -61,7 +61,7 @@ static void finish_heartbeat(struct share_heartbeat_req *req, int status)
 static void on_queue_opened(struct definition_req *creation, int status)
 {
     struct share_heartbeat_req *req = container_of(creation, struct share_heartbeat_req, creation);
-    req->base.message = creation->message;
+    async_explain_with(&req->base.async, creation->error);
     if (status == 0 || status == ERR_UNKNOWN_TOPIC)
         status = group_req_authorize(&req->base);
     if (status == 0)
@@ -108,7 +108,7 @@ static void process_heartbeat(struct share_heartbeat_req *req)
             return;
         status = share_members_assign(table, base->group, m);
         if (status != 0)
-            base->message = limit_message(base->service->env, LIMIT_SHARE_MEMBER_BYTES);
+            async_explain_text(&base->async, limit_message(base->service->env, LIMIT_SHARE_MEMBER_BYTES));
         req->new_epoch = m->epoch;
         /* An old epoch shows that the member has missed a response. */
         req->assigned = req->has_topics || req->epoch != m->epoch ? &m->assigned : NULL;

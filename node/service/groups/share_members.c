@@ -240,7 +240,7 @@ static const char *check_new_group(const struct share_members *t, const struct g
 
 static int reject_as_full(struct share_heartbeat_req *req, const char *message)
 {
-    req->base.message = message;
+    async_explain_text(&req->base.async, message);
     return ERR_GROUP_FULL;
 }
 

@@ -294,7 +294,7 @@ static void on_opened(struct definition_req *creation, int status)
 {
     struct job *job = creation->data;
     job->session.is_internal = true;
-    job->req->message = creation->message;
+    async_explain_with(&job->req->async, creation->error);
     advance(job, status);
 }
 
@@ -357,7 +357,7 @@ static bool delete_queue(struct job *job, const struct queue_meta *q)
 static bool deny_deletion(struct job *job)
 {
     job->status = ERR_GROUP_DENIED;
-    job->req->message = SHARE_QUEUE_DENIED_MESSAGE("delete");
+    async_explain_text(&job->req->async, SHARE_QUEUE_DENIED_MESSAGE("delete"));
     return false;
 }
 
@@ -382,7 +382,7 @@ static bool delete_next(struct job *job)
 {
     if (!group_may_have_settings(&job->session, job->req->group)) {
         job->status = ERR_TOO_LARGE;
-        job->req->message = GROUP_SETTINGS_SHARE_MESSAGE;
+        async_explain_text(&job->req->async, GROUP_SETTINGS_SHARE_MESSAGE);
         return false;
     }
     if (mark_as_kept(job, true))

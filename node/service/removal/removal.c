@@ -191,7 +191,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct removal *r, int 
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(r->op->text, sizeof r->op->text, format, arguments);
+    async_vexplain(&r->op->async, format, arguments);
     va_end(arguments);
     r->op->status = status;
     stop_round(r);
@@ -244,7 +244,7 @@ static bool may_continue(struct removal *r)
     if (status != 0)
         finish(r, status, "%s", error_text(status));
     else if (r->change.status != 0)
-        finish(r, r->change.status, "%s", r->change.message);
+        finish(r, r->change.status, "%s", r->change.error->message);
     else
         return true;
     return false;
@@ -288,7 +288,7 @@ static void on_submitted(struct cluster_op *change)
     r->has_fences &=
         change->status == ERR_IN_USE ||
         (change->status == 0 && metadata_topic_by_id(router_metadata(r->router), r->survey.topic_id) != NULL);
-    finish(r, change->status, "%s", change->message);
+    finish(r, change->status, "%s", change->error->message);
 }
 
 static void submit(struct removal *r)
@@ -350,7 +350,7 @@ static void on_changed(struct cluster_op *change)
             log_routing_removal(r, is_done ? "" : " outcome=unknown");
     }
     r->op->status = change->status;
-    memcpy(r->op->text, change->text, sizeof change->text);
+    async_explain_with(&r->op->async, change->error);
     on_complete(&r->complete);
 }
 

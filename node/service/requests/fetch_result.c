@@ -17,7 +17,7 @@ static void scan_next(struct result_req *req);
 
 static void finish(struct result_req *req, int status, const char *message)
 {
-    req->message = message;
+    async_explain_text(&req->async, message);
     async_complete(&req->async, status);
 }
 
@@ -43,7 +43,7 @@ static void on_scanned(struct inspect_req *scan, int status)
     struct env *env = req->session->service->env;
     uint64_t waited_ms = env_now_ms(env) - req->started_ms;
     if (status != 0 || scan->count > 0 || (scan->is_complete && waited_ms >= req->wait_ms)) {
-        finish(req, status, scan->message);
+        finish(req, status, scan->error->message);
     } else if (!scan->is_complete || req->async.is_canceled) {
         req->cursor = scan->cursor;
         scan_next(req);
@@ -92,7 +92,7 @@ static void on_queue_found(struct definition_req *definition, int status)
         status == ERR_UNKNOWN_QUEUE) {
         finish(req, ERR_NOT_FOUND, "this user has made no such request");
     } else if (status != 0) {
-        finish(req, status, definition->message);
+        finish(req, status, definition->error->message);
     } else {
         result_address_format_prefix(&req->address, address);
         snprintf(req->selector, sizeof(req->selector), "key LIKE '%s%%'", address);
@@ -118,7 +118,7 @@ void result_fetch(const struct session *session, struct result_req *req,
 {
     req->session = session;
     req->cb = cb;
-    async_begin(&req->async, &result_type, session->service->env, NULL);
+    async_begin(&req->async, &result_type, session->service->env);
     req->started_ms = env_now_ms(session->service->env);
     req->scan.timeout_ms = req->timeout_ms;
     session_init_charged(&req->internal, session);

@@ -46,7 +46,6 @@ struct submit_req {
     uint64_t callback_queue_id;
     struct cluster_op change;
     Flotilla__Author author;
-    char text[512]; /* The storage of `message`. */
 };
 /* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and
  * ERR_OUTCOME_UNKNOWN it may have been stored. Other errors: those of queue_find and of a publisher,

@@ -18,7 +18,7 @@
 
 static void finish(struct submit_req *req, int status, const char *message)
 {
-    snprintf(req->text, sizeof(req->text), "%s", message);
+    async_explain_text(&req->async, message);
     if (req->publisher != NULL)
         publisher_destroy(req->publisher);
     async_complete(&req->async, status);
@@ -94,7 +94,7 @@ static void on_end_read(struct inspect_req *scan, int status)
 {
     struct submit_req *req = container_of(scan, struct submit_req, scan);
     struct service *s = req->session->service;
-    if (has_ended(req, status, scan->message))
+    if (has_ended(req, status, scan->error->message))
         return;
     struct ticket *ticket = &req->contents;
     ticket->expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms;
@@ -120,7 +120,7 @@ static void on_results_declared(struct definition_req *definition, int status)
     static const struct scan nothing = {.action = SCAN_COUNT, .cursor.offset = INT64_MAX / 2};
     struct submit_req *req = container_of(definition, struct submit_req, definition);
     req->scan.timeout_ms = req->timeout_ms;
-    if (!has_ended(req, status, definition->message))
+    if (!has_ended(req, status, definition->error->message))
         queue_scan(&req->internal, &req->scan, definition->queue_id, &nothing, on_end_read);
 }
 
@@ -138,7 +138,7 @@ static void declare_results(struct submit_req *req)
 static void on_author_set(struct cluster_op *change)
 {
     struct submit_req *req = container_of(change, struct submit_req, change);
-    if (!has_ended(req, change->status, change->message))
+    if (!has_ended(req, change->status, change->error->message))
         declare_results(req);
 }
 
@@ -161,7 +161,7 @@ static void on_callbacks_declared(struct definition_req *definition, int status)
 {
     struct submit_req *req = container_of(definition, struct submit_req, definition);
     req->callback_queue_id = definition->queue_id;
-    if (!has_ended(req, status, definition->message))
+    if (!has_ended(req, status, definition->error->message))
         set_author(req);
 }
 
@@ -192,7 +192,7 @@ static void on_queue_found(struct definition_req *definition, int status)
 {
     struct submit_req *req = container_of(definition, struct submit_req, definition);
     req->contents.queue_id = definition->queue_id;
-    if (has_ended(req, status, definition->message))
+    if (has_ended(req, status, definition->error->message))
         return;
     if (message_header(&req->record, HEADER_REPLY_TO) != NULL)
         finish(req, ERR_INVALID_ARGUMENT, "the node sets the header " HEADER_REPLY_TO "; remove it");
@@ -214,7 +214,7 @@ void request_submit(const struct session *session, struct submit_req *req,
 {
     req->session = session;
     req->cb = cb;
-    async_begin(&req->async, &submit_type, session->service->env, req->text);
+    async_begin(&req->async, &submit_type, session->service->env);
     session_init_charged(&req->internal, session);
     if (req->idempotency_key != NULL)
         queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);

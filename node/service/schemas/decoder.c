@@ -363,7 +363,7 @@ bool decoder_start(const struct session *session, struct decoder_req *req, struc
         return false;
     }
     req->cb = cb;
-    async_begin(&req->async, &type, d->service->env, NULL);
+    async_begin(&req->async, &type, d->service->env);
     struct decoder_page *p = memory_alloc(sizeof(*p) + count * sizeof(*p->items));
     *p = (struct decoder_page){.decoder = d,
                                .session = session,

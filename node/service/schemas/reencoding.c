@@ -37,22 +37,23 @@ static void encode(struct decode_job *job)
     struct schema_work work = {.steps_left = STEPS};
     const void *schema = schema_unit_compile(r->unit, &work.problem);
     int status = schema != NULL ? convert(r, schema, &work) : ERR_INVALID_ARGUMENT;
-    r->status = status == 0 || status == ERR_TOO_LARGE ? status : ERR_INVALID_ARGUMENT;
+    error_clear(&r->failure);
     if (status != 0)
-        snprintf(r->text, sizeof(r->text), "%s%s%s", work.problem.path,
-                 work.problem.path[0] != '\0' ? ": " : "", work.problem.message);
+        error_set(&r->failure, status == ERR_TOO_LARGE ? status : ERR_INVALID_ARGUMENT, "%s%s%s",
+                  work.problem.path, work.problem.path[0] != '\0' ? ": " : "", work.problem.message);
 }
 
 static void on_encoded(struct decode_job *job)
 {
     struct reencoding *r = container_of(job, struct reencoding, job);
     schema_unit_unref(r->unit);
-    async_complete(&r->async, r->status);
+    async_explain_with(&r->async, &r->failure);
+    async_complete(&r->async, r->failure.code);
 }
 
 static int reject(struct reencoding *r, int status, const char *reason)
 {
-    snprintf(r->text, sizeof(r->text), "%s", reason);
+    async_explain_text(&r->async, reason);
     return status;
 }
 
@@ -85,7 +86,7 @@ void reencoding_start(const struct session *session, struct reencoding *r,
 {
     static const struct async_type type = {.deliver = deliver};
     r->cb = cb;
-    async_begin(&r->async, &type, session->service->env, r->text);
+    async_begin(&r->async, &type, session->service->env);
     int status = start_job(session, r);
     if (status != 0)
         async_complete_later(&r->async, status);

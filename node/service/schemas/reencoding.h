@@ -23,11 +23,10 @@ struct reencoding {
     struct schema_unit *unit;
     const struct schema_format *format;
     void (*cb)(struct reencoding *r, int status);
-    char text[520]; /* The storage of `message`. */
+    struct error failure; /* Written by the job. */
 };
 
-/* Fails with
- * ERR_INVALID_ARGUMENT, ERR_UNKNOWN_SCHEMA, ERR_SCHEMA_DENIED or ERR_TOO_LARGE, with a `message`. */
+/* Fails with ERR_INVALID_ARGUMENT, ERR_UNKNOWN_SCHEMA, ERR_SCHEMA_DENIED or ERR_TOO_LARGE. */
 void reencoding_start(const struct session *session, struct reencoding *r,
                       void (*cb)(struct reencoding *r, int status));
 

@@ -175,19 +175,20 @@ static void on_proposed(struct cluster_op *proposal)
     struct schema_op *op = proposal->data;
     struct schema_attempt *a = &op->attempt;
     int status = proposal->status;
+    const char *message = schema_op_print(op, "%s", proposal->error->message);
     if (status == 0 && a->change.action == SCHEMA_REGISTER) {
         a->change.schema.id = proposal->schema_id;
         a->change.version = proposal->schema_version;
         schema_op_add(op, op->request.subject,
                       &(struct schema_version){a->change.version, false, &a->change.schema, 0}, true);
     } else if (status == ERR_PERMISSION || status == ERR_EXISTS) {
-        status = schema_op_reject(op, REGISTRY_NOT_PERMITTED, proposal->message);
+        status = schema_op_reject(op, REGISTRY_NOT_PERMITTED, message);
     } else if (status == ERR_IN_USE) {
-        status = schema_op_reject(op, REGISTRY_REFERENCED, proposal->message);
+        status = schema_op_reject(op, REGISTRY_REFERENCED, message);
     } else if (status == ERR_UNSAFE) {
-        status = schema_op_reject(op, REGISTRY_NOT_SOFT_DELETED, proposal->message);
-    } else if (proposal->message[0] != '\0') {
-        a->result.message = proposal->message;
+        status = schema_op_reject(op, REGISTRY_NOT_SOFT_DELETED, message);
+    } else if (proposal->error->message[0] != '\0') {
+        a->result.message = message;
     }
     conclude(op, status);
 }
@@ -352,7 +353,7 @@ static void finish(struct schema_op *op, int status)
     audit(op, status);
     op->registry->incompatible += status == ERR_INCOMPATIBLE_SCHEMA;
     op->call->result = &a->result;
-    op->call->message = a->result.message;
+    async_explain_text(&op->call->async, a->result.message);
     async_complete(&op->call->async, status);
     op->registry->operations--;
     fair_hold_close(&op->hold);
@@ -427,7 +428,7 @@ void registry_submit(const struct session *session, struct registry_call *call,
     arena_init(&op->attempt.arena, SIZE_MAX);
     s->registry->operations++;
     call->cb = cb;
-    async_begin(&call->async, &type, s->env, NULL);
+    async_begin(&call->async, &type, s->env);
     env_defer(s->env, &op->task, on_task);
     async_submitted(&call->async);
 }

@@ -31,7 +31,7 @@ static void deliver(struct async *a)
 
 void transaction_op_fail(struct transaction_op *op, int status, const char *message)
 {
-    op->req->message = message;
+    async_explain_text(&op->req->async, message);
     async_complete_later(&op->req->async, status);
     async_submitted(&op->req->async);
 }
@@ -65,7 +65,7 @@ struct transaction_op *transaction_op_create(const struct session *session, stru
     op->cb = cb;
     op->session = session;
     op->service = session->service;
-    async_begin(&req->async, &transaction_type, session->service->env, NULL);
+    async_begin(&req->async, &transaction_type, session->service->env);
     req->view = NULL;
     req->route = (struct route){.kind = ROUTE_UNKNOWN};
     return op;
@@ -158,9 +158,9 @@ static void on_result(struct coordinator_req *request, int status)
 {
     struct transaction_op *op = container_of(request, struct transaction_op, request);
     enum transaction_event_kind kind = request->event.kind;
-    op->req->message = request->result.message;
+    async_explain_text(&op->req->async, request->result.message);
     if (status == ERR_NOT_PRIMARY && !op->service->is_stopped) {
-        op->req->message = cluster_write_rejection(op->service->cluster);
+        async_explain_text(&op->req->async, cluster_write_rejection(op->service->cluster));
         status = cluster_consumer_error(op->service->cluster, status);
     }
     if (status == 0 && (kind == TRANSACTION_EVENT_INIT || kind == TRANSACTION_EVENT_END)) {
@@ -244,11 +244,12 @@ void transaction_op_submit(struct transaction_op *op, struct partition *partitio
 {
     struct transaction_coordinator *c = transaction_coordinator_of(partition);
     if (c != NULL && !(is_within_share(op, c) && may_begin(op, c))) {
-        op->req->message = op->request.event.kind == TRANSACTION_EVENT_ADD
+        async_explain_text(&op->req->async,
+                           op->request.event.kind == TRANSACTION_EVENT_ADD
                                ? "the user has its share of the limit open_transactions; end some, or raise "
                                  "max-open-transactions"
                                : "the user has its share of the limit transactional_ids; reuse ids, or raise "
-                                 "max-transactional-ids";
+                                 "max-transactional-ids");
         router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
         return;
     }

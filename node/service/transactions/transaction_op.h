@@ -43,7 +43,7 @@ struct transaction_op *transaction_op_create(const struct session *session, stru
                                              transaction_cb cb);
 /* Checks the right on the transactional id, and the id itself. Returns false after failing the call. */
 bool transaction_op_admit(struct transaction_op *op, enum acl_operation operation);
-/* Fails a call that has not been routed, at the end of the loop iteration. `message` is static or NULL. */
+/* Fails a call that has not been routed, at the end of the loop iteration. `message` may be NULL. */
 void transaction_op_fail(struct transaction_op *op, int status, const char *message);
 /* Routes an admitted call to its coordinator. `run` works like that of partition_call_ops. */
 void transaction_op_route(struct transaction_op *op,

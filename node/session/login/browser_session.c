@@ -176,7 +176,7 @@ int browser_session_end(const struct login *l, struct browser_logout *logout)
     change.log_out = &record;
     logout->op = (struct cluster_op){0};
     logout->login = l;
-    async_begin(&logout->async, &logout_type, s->env, NULL);
+    async_begin(&logout->async, &logout_type, s->env);
     logout->op.timeout_ms = LOGOUT_TIMEOUT_MS;
     cluster_submit(s->cluster, &logout->op, &change, on_logged_out);
     async_submitted(&logout->async);

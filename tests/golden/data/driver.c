@@ -152,7 +152,7 @@ static json_t *run_snapshot(json_t *arguments)
 
 static void on_submitted(struct cluster_op *op)
 {
-    check(op->status, op->message);
+    check(op->status, op->error->message);
     *(bool *)op->data = true;
 }
 

@@ -52,6 +52,7 @@ struct submission {
     unsigned incarnation;
     bool is_done;
     int status;
+    struct error error;
 };
 
 static void on_submitted(struct restore_req *req, int status)
@@ -59,6 +60,7 @@ static void on_submitted(struct restore_req *req, int status)
     struct submission *s = container_of(req, struct submission, req);
     s->is_done = true;
     s->status = status;
+    error_copy(&s->error, req->error);
 }
 
 static bool is_pending(const struct submission *s)
@@ -78,7 +80,7 @@ bool site_submit(struct sim_cluster *cluster, struct history *history, const str
             return true;
         if (now_ns >= end_ns)
             history_fail(history, "no progress: the restore action %d has not succeeded in %d s: %s",
-                         (int)request->action, PROGRESS_MS / 1000, s != NULL ? s->req.text : "");
+                         (int)request->action, PROGRESS_MS / 1000, s != NULL ? s->error.message : "");
         if (is_pending(s) || now_ns < retry_ns)
             continue;
         const struct sim_node *n = cluster_draw_node(cluster, cluster_members(cluster));
@@ -86,7 +88,7 @@ bool site_submit(struct sim_cluster *cluster, struct history *history, const str
             continue;
         retry_ns = now_ns + RETRY_MS * NS_PER_MS;
         s = memory_alloc(sizeof(*s));
-        *s = (struct submission){*request, n, n->incarnation, false, 0};
+        *s = (struct submission){.req = *request, .node = n, .incarnation = n->incarnation};
         restore_submit(n->node->service.restore, &s->req, on_submitted);
     }
     return false;

@@ -41,7 +41,7 @@ static void on_done(struct cluster_op *op)
     struct access_changes *a = p->owner;
     if (op->status == ERR_EXISTS)
         history_fail(a->history, "creating a user with a new name reported that it exists");
-    if (op->status == 0 && op->message[0] == '\0')
+    if (op->status == 0 && op->error->message[0] == '\0')
         check_applied(p);
     if (op->status == 0) {
         uint64_t version = metadata_version(cluster_metadata(p->cluster));

@@ -146,7 +146,8 @@ static void on_defined(struct definition_req *req, int status)
     struct exchange_workload *w = d->client.workload;
     d->is_done = status == 0;
     if (status != 0)
-        snprintf(w->why, sizeof w->why, "a definition of the exchange workload fails: %.200s", req->message);
+        snprintf(w->why, sizeof w->why, "a definition of the exchange workload fails: %.200s",
+                 req->error->message);
     else if (w->stage == DECLARING && d < w->definers + TOPOLOGY_QUEUES)
         w->queue_ids[d - w->definers] = req->queue_id;
     end_call(&d->client, 50);

@@ -43,6 +43,7 @@ struct disaster {
     bool has_witness;                    /* A survivor has kept running. */
     bool is_remembered[CLUSTER_MAX_HOSTS]; /* A survivor rejects the backup also after a restart. */
     struct cluster_op op;                /* The operator's `cluster recover`. */
+    struct error error;                  /* Its last result. */
     struct recovery_report report;
     bool has_result;
     struct kept_log *logs;
@@ -444,7 +445,9 @@ static uint32_t survivor_mask(const struct disaster *d)
 
 static void on_recovered(struct cluster_op *op)
 {
-    container_of(op, struct disaster, op)->has_result = true;
+    struct disaster *d = container_of(op, struct disaster, op);
+    d->has_result = true;
+    error_copy(&d->error, op->error);
 }
 
 /* Runs `cluster recover` on a survivor, and returns true if it succeeds. A `crash_ms` other than 0 cuts the
@@ -487,7 +490,7 @@ static void recover_from_survivors(struct disaster *d)
     }
     for_survivors(d, verify_leader);
     if (!is_recovered)
-        report_violation(d, "no progress: cluster recover fails: %s", d->op.text);
+        report_violation(d, "no progress: cluster recover fails: %s", d->error.message);
     else if (d->violation[0] == '\0' && !converges(d, CONVERGE_MS, why, sizeof(why)))
         report_violation(d, "no progress: %d s after cluster recover, %s", CONVERGE_MS / 1000, why);
     for_survivors(d, verify_leader);

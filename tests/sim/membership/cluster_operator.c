@@ -112,7 +112,7 @@ void operator_on_done(struct cluster_op *op)
     if (op->status == 0)
         operator_note(op->data, call->counter, call->node_id);
     else
-        print(op->data, call->counter, call->node_id, op->message);
+        print(op->data, call->counter, call->node_id, op->error->message);
     free(call);
 }
 

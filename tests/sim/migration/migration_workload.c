@@ -136,7 +136,7 @@ static void check_copy(struct migration_workload *w, const struct writer *writer
     const struct produce_call *call = &writer->call;
     counters_add(w->cluster->counters, "migration_copies_rejected", status == ERR_CONFLICT);
     if (status == ERR_INVALID_CONFIG && w->phase < CUTTING_OVER)
-        history_fail(w->history, "a copy is rejected before the cutover: %s", call->message);
+        history_fail(w->history, "a copy is rejected before the cutover: %s", call->error->message);
     if (status != 0) {
         writer->tool->position = -1;
         return;

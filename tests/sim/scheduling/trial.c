@@ -464,7 +464,7 @@ static void on_declared(struct definition_req *req, int status)
     struct trial *t = container_of(req, struct trial, definition);
     note(t, "declared: %s", t->subject);
     if (status != 0) {
-        history_fail(t->judge.history, "a declaration fails: %s (%s)", req->message, t->subject);
+        history_fail(t->judge.history, "a declaration fails: %s (%s)", req->error->message, t->subject);
         return;
     }
     t->publisher = publisher_create(&t->session, &(struct publisher_options){.vhost = VHOST_DEFAULT,

@@ -575,6 +575,7 @@ static void test_replicas_match_model_after_crashes_and_wipes(void **state)
 
 static void on_operation_done(struct cluster_op *op)
 {
+    assert_string_equal(op->error->message, "");
     ++*(unsigned *)op->data;
 }
 
@@ -592,8 +593,6 @@ static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **
     cluster_alter_defaults(c, &defaults, &retention, 1, false, on_operation_done);
     while (done < 2)
         sim_run_for(cluster.sim, 1000 * 1000);
-    assert_string_equal(create.message, "");
-    assert_string_equal(defaults.message, "");
     assert_int_equal(create.status | defaults.status, 0);
     local_nodes_close(&cluster);
 }

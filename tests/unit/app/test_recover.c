@@ -140,9 +140,11 @@ static int tear_down(void **state)
 
 /* ---- recovering ---- */
 
+static struct error op_error;
+
 static void on_done(struct cluster_op *done)
 {
-    (void)done;
+    error_copy(&op_error, done->error);
     is_done = true;
 }
 
@@ -163,8 +165,8 @@ static void expect(uint32_t id, const char *lost, bool accepts_loss, int status,
 {
     begin_recovery(id, lost, accepts_loss);
     AWAIT(is_done);
-    if (op.status != status || strstr(op.message, text) == NULL)
-        fail_msg("%s: %s", error_name(op.status), op.message);
+    if (op.status != status || strstr(op_error.message, text) == NULL)
+        fail_msg("%s: %s", error_name(op.status), op_error.message);
 }
 
 static void check(uint32_t id, const char *lost)

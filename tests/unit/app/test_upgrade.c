@@ -71,8 +71,12 @@ static void replace_disk(struct local_nodes *cluster, unsigned index)
     strcat(cluster->configs[index].data_dir, "-new");
 }
 
+static struct error last_failure;
+
 static void on_done(struct cluster_op *op)
 {
+    if (op->status != 0)
+        error_copy(&last_failure, op->error);
     *(bool *)op->data = true;
 }
 
@@ -188,7 +192,7 @@ static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped
     AWAIT(cluster, !cluster_node_alive(cluster_of(cluster, 0), 2));
     struct cluster_op op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.text, ": node 2 is down, node 3 is too old"));
+    assert_non_null(strstr(last_failure.message, ": node 2 is down, node 3 is too old"));
     local_nodes_start_node(cluster, 1);
     AWAIT(cluster, is_settled(cluster));
     assert_levels(cluster, CURRENT);
@@ -236,7 +240,7 @@ static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
     struct cluster_op op = upgrade(cluster, false);
     sim_host_thaw(cluster->hosts[OLD]);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.text, ": node 3 is down; this attempt changed nothing"));
+    assert_non_null(strstr(last_failure.message, ": node 3 is down; this attempt changed nothing"));
     AWAIT(cluster, is_settled(cluster));
     assert_levels(cluster, CURRENT);
     assert_false(reports_incomplete_upgrade(cluster, 0));
@@ -255,15 +259,15 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     sim_host_freeze(cluster->hosts[OLD]);
     AWAIT(cluster, done);
     assert_int_equal(op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(op.text, "rollback is no longer possible"));
-    assert_non_null(strstr(op.text, "node 3: "));
-    assert_null(strstr(op.text, "node 2"));
+    assert_non_null(strstr(last_failure.message, "rollback is no longer possible"));
+    assert_non_null(strstr(last_failure.message, "node 3: "));
+    assert_null(strstr(last_failure.message, "node 2"));
     assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), CURRENT);
     assert_true(reports_incomplete_upgrade(cluster, 1));
 
     op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
-    assert_non_null(strstr(op.text, "rollback is no longer possible"));
+    assert_non_null(strstr(last_failure.message, "rollback is no longer possible"));
 
     sim_host_thaw(cluster->hosts[OLD]);
     AWAIT(cluster, is_settled(cluster));
@@ -289,7 +293,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     sim_host_thaw(cluster->hosts[1]);
     sim_host_thaw(cluster->hosts[2]);
     assert_int_equal(op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(op.text, "rollback is no longer possible"));
+    assert_non_null(strstr(last_failure.message, "rollback is no longer possible"));
 }
 
 static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
@@ -385,7 +389,7 @@ static void test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_b
     }
     AWAIT(cluster, done[0] && done[1]);
     assert_int_equal(ops[0].status, ERR_UNSUPPORTED);
-    assert_non_null(strstr(ops[0].message, "next-setting needs feature level"));
+    assert_non_null(strstr(last_failure.message, "next-setting needs feature level"));
     assert_int_equal(ops[1].status, ERR_UNKNOWN_QUEUE);
 }
 

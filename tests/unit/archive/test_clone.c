@@ -92,7 +92,7 @@ static int64_t await_restore_point(void)
 
 static void on_started(struct clone_req *req, int status)
 {
-    snprintf(message, sizeof message, "%s", req->message);
+    snprintf(message, sizeof message, "%.*s", (int)sizeof message - 1, req->error->message);
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
 }
 

@@ -223,6 +223,7 @@ void on_done(struct cluster_op *op)
     struct operation *o = container_of(op, struct operation, op);
     assert_false(o->is_done);
     o->is_done = true;
+    error_copy(&o->error, op->error);
 }
 
 struct cluster *cluster_of(struct fixture *f, uint32_t id)

@@ -76,6 +76,7 @@ int fixture_close(void **state);
 struct operation {
     struct cluster_op op;
     bool is_done;
+    struct error error;
 };
 
 void on_done(struct cluster_op *op);

@@ -37,7 +37,7 @@ static void test_access_change_with_slow_node_waits_for_it(void **state)
     fake_world_commit(&f->world);
     assert_int_equal(await_operation(f, &o), 0);
     assert_true(has_change(f, 3));
-    assert_string_equal(o.op.message, "");
+    assert_string_equal(o.error.message, "");
 }
 
 static void test_access_change_with_late_node_succeeds_and_names_it(void **state)
@@ -46,7 +46,7 @@ static void test_access_change_with_late_node_succeeds_and_names_it(void **state
     struct operation o = {0};
     start_change(f, &o);
     assert_int_equal(await_operation(f, &o), 0);
-    assert_string_equal(o.op.message, "the change is stored, but may not be in effect yet on node 3");
+    assert_string_equal(o.error.message, "the change is stored, but may not be in effect yet on node 3");
     assert_true(routing_lease_is_behind(cluster_of(f, 3)));
 }
 

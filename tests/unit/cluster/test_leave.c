@@ -94,10 +94,10 @@ static void test_decommission_below_a_replication_factor_names_the_topic(void **
     struct fixture *f = *state;
     assert_int_equal(decommission(f, 9, DECOMMISSION_START), ERR_NOT_FOUND);
     assert_int_equal(decommission(f, 3, DECOMMISSION_START), ERR_UNSAFE);
-    assert_contains(operation.op.message, "topic " OFFSETS_TOPIC " has 3 replicas, but only 2 nodes");
+    assert_contains(operation.error.message, "topic " OFFSETS_TOPIC " has 3 replicas, but only 2 nodes");
     assert_int_equal(create_on(f, 1, "orders", 1, 3), 0);
     assert_int_equal(decommission(f, 3, DECOMMISSION_START), ERR_UNSAFE);
-    assert_contains(operation.op.message, "topic orders has 3 replicas");
+    assert_contains(operation.error.message, "topic orders has 3 replicas");
     assert_false(describe(f, 3).is_leaving);
 }
 
@@ -108,7 +108,7 @@ static void test_shrink_below_min_insync_replicas_is_rejected(void **state)
     cluster_create_topic(cluster_of(f, 1), &operation.op, "ledger", 1, 3, &strict, 1, on_done);
     assert_int_equal(await_operation(f, &operation), 0);
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), ERR_UNSAFE);
-    assert_contains(operation.op.message, "topic ledger has min.insync.replicas=3");
+    assert_contains(operation.error.message, "topic ledger has min.insync.replicas=3");
 }
 
 static void test_shrink_to_a_node_that_is_down_is_rejected(void **state)
@@ -116,7 +116,7 @@ static void test_shrink_to_a_node_that_is_down_is_rejected(void **state)
     struct fixture *f = *state;
     fake_world_set_up(&f->world, 1, false);
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), ERR_UNSAFE);
-    assert_contains(operation.op.message, "no majority, because node 1 is down");
+    assert_contains(operation.error.message, "no majority, because node 1 is down");
 }
 
 static void test_shrink_beyond_the_capacity_is_rejected(void **state)
@@ -125,7 +125,7 @@ static void test_shrink_beyond_the_capacity_is_rejected(void **state)
     cluster_of(f, 1)->self.replica_capacity = OFFSETS_PARTITIONS - 1;
     RUN_UNTIL(f, metadata_node(metadata_of(f), 1)->replica_capacity != 0);
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), ERR_UNSAFE);
-    assert_contains(operation.op.message, "can hold 7 of the cluster's 8 replicas");
+    assert_contains(operation.error.message, "can hold 7 of the cluster's 8 replicas");
 }
 
 static void test_concurrent_decommissions_keep_the_last_node(void **state)
@@ -197,7 +197,7 @@ static void test_remove_dead_retires_only_a_node_that_is_down(void **state)
     assert_int_equal(create_on(f, 1, "single", NODES, 1), 0);
     assert_int_equal(remove_dead(f, 9), ERR_NOT_FOUND);
     assert_int_equal(remove_dead(f, 3), ERR_UNSAFE);
-    assert_contains(operation.op.message, "flotilla cluster decommission 3");
+    assert_contains(operation.error.message, "flotilla cluster decommission 3");
     fake_world_set_up(&f->world, 3, false);
     assert_int_equal(remove_dead(f, 3), 0);
     assert_int_equal(remove_dead(f, 3), 0);

@@ -128,7 +128,7 @@ static void test_invalid_requests_fail_with_specific_errors(void **state)
     cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, &config, 1, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_CONFIG);
-    assert_non_null(strstr(o.op.message, "did you mean retention.ms?"));
+    assert_non_null(strstr(o.error.message, "did you mean retention.ms?"));
     assert_int_equal(create_on(f, 1, "no/slash", 1, 1), ERR_INVALID_TOPIC);
     assert_int_equal(create_on(f, 3, OFFSETS_TOPIC, 1, 1), ERR_INVALID_TOPIC);
     assert_int_equal(create_on(f, 2, "t", 1, 4), ERR_INVALID_REPLICATION);
@@ -160,7 +160,7 @@ static void assert_rejected_locally(struct fixture *f, const struct topic_config
     RUN_UNTIL(f, o[0].is_done && o[1].is_done);
     for (unsigned i = 0; i < 2; i++) {
         assert_int_equal(o[i].op.status, ERR_INVALID_CONFIG);
-        assert_non_null(strstr(o[i].op.message, expected_text));
+        assert_non_null(strstr(o[i].error.message, expected_text));
     }
     assert_int_equal(f->world.next_ticket, forwarded);
 }
@@ -343,7 +343,7 @@ static void test_topic_deletion_times_out_if_it_is_not_committed(void **state)
     fake_world_run(&f->world, 200);
     assert_true(o.is_done);
     assert_int_equal(o.op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(o.op.message, "may or may not have been made"));
+    assert_non_null(strstr(o.error.message, "may or may not have been made"));
 }
 
 /* Starts `count` concurrent changes of topic "t" on each node. Returns the operations, which the caller
@@ -490,7 +490,7 @@ static void test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elec
     cluster_create_topic(cluster_of(f, 1), &o.op, "slow", 2, 3, NULL, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_TIMED_OUT);
-    assert_non_null(strstr(o.op.message, "2 of its 2 partitions have no leader yet"));
+    assert_non_null(strstr(o.error.message, "2 of its 2 partitions have no leader yet"));
     assert_non_null(topic_on(f, 1, "slow"));
     for (unsigned i = 0; i < NODES; i++) {
         for (unsigned k = 0; k < f->nodes[i].held_count; k++) {

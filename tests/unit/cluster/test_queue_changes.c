@@ -155,7 +155,7 @@ static void test_burst_of_changes_shares_commands_and_spreads_leaders(void **sta
     RUN_UNTIL(f, ops[COUNT - 1].is_done);
     assert_int_equal(f->world.last - entries, 2);
     assert_int_equal(ops[UNPLACEABLE].op.status, ERR_INVALID_REPLICATION);
-    assert_non_null(strstr(ops[UNPLACEABLE].op.message, "1 to 3"));
+    assert_non_null(strstr(ops[UNPLACEABLE].error.message, "1 to 3"));
     for (unsigned i = UNPLACEABLE + 1; i < COUNT; i++) {
         assert_int_equal(ops[i].op.queue_id, i);
         const struct queue_meta *q = metadata_queue_by_id(metadata_on(3), i);
@@ -333,7 +333,7 @@ static void test_bindings_beyond_the_limit_are_rejected(void **state)
     strcpy(key, "another");
     cluster_add_binding(cluster_of(f, 1), &o.op, "/", &binding, on_done);
     assert_int_equal(await_operation(f, &o), ERR_TOO_LARGE);
-    assert_non_null(strstr(o.op.message, "limit bindings is reached (200000"));
+    assert_non_null(strstr(o.error.message, "limit bindings is reached (200000"));
 }
 
 static void test_definitions_beyond_the_size_limits_are_rejected(void **state)

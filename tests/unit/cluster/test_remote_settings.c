@@ -31,8 +31,8 @@ static void change(struct fixture *f, enum verb verb, const char *topic, const c
         cluster_alter_defaults(cluster_of(f, 1), &o.op, entries, count, false, on_done);
     RUN_UNTIL(f, o.is_done);
     if (o.op.status != (reason != NULL ? ERR_INVALID_CONFIG : 0) ||
-        (reason != NULL && strstr(o.op.message, reason) == NULL))
-        fail_msg("%s: status %d: %s", text, o.op.status, o.op.message);
+        (reason != NULL && strstr(o.error.message, reason) == NULL))
+        fail_msg("%s: status %d: %s", text, o.op.status, o.error.message);
 }
 
 static struct fixture *with_archive(void **state)

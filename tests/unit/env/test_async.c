@@ -28,7 +28,7 @@ static void run(const char *steps)
         if (*steps == 't')
             a.timeout_ms = 1;
         else if (*steps == 'b')
-            async_begin(&a, &type, NULL, NULL);
+            async_begin(&a, &type, NULL);
         else if (*steps == 's')
             async_submitted(&a);
         else if (*steps == 'c')
@@ -64,8 +64,43 @@ static void test_breach_of_the_contract_aborts(void **state)
     assert_true(aborts("tb"));   /* A timeout that would be ignored. */
 }
 
+static struct error delivered;
+
+static void keep_error(struct async *a)
+{
+    assert_int_equal(error_copy(&delivered, a->error), a->status);
+}
+
+static void test_callback_gets_the_error_of_its_own_submission(void **state)
+{
+    static const struct async_type type = {.deliver = keep_error};
+    static const struct error cause = {ERR_IO, .may_quote_secret = true, .message = "cause"};
+    struct async a = {0};
+    (void)state;
+
+    async_begin(&a, &type, NULL);
+    async_submitted(&a);
+    async_explain(&a, "step %d", 1);
+    async_explain(&a, "%s failed", a.error->message);
+    async_complete(&a, ERR_TIMED_OUT);
+    assert_string_equal(delivered.message, "step 1 failed");
+
+    async_begin(&a, &type, NULL);
+    async_submitted(&a);
+    async_explain_with(&a, &cause);
+    async_complete(&a, ERR_CORRUPT);
+    assert_true(delivered.may_quote_secret);
+
+    async_begin(&a, &type, NULL);
+    async_submitted(&a);
+    async_complete(&a, ERR_CANCELED);
+    assert_false(delivered.may_quote_secret);
+    assert_string_equal(error_describe(&delivered), error_text(ERR_CANCELED));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_breach_of_the_contract_aborts)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_breach_of_the_contract_aborts),
+                                       cmocka_unit_test(test_callback_gets_the_error_of_its_own_submission)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

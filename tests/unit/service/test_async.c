@@ -40,7 +40,7 @@ static void release(struct async *a, int status)
 {
     assert_false(async_is_pending(a));
     assert_int_equal(a->status, status);
-    assert_non_null(a->message);
+    assert_int_equal(a->error->code, status);
     callbacks++;
     free(a);
 }

@@ -107,7 +107,7 @@ static void on_produced(struct produce_call *call, int status)
     char *at = o->indexes;
     for (size_t i = 0; i < call->record_error_count; i++)
         at += sprintf(at, i > 0 ? " %u" : "%u", call->record_errors[i].index);
-    snprintf(o->message, sizeof o->message, "%s", call->message);
+    snprintf(o->message, sizeof o->message, "%.*s", (int)sizeof o->message - 1, call->error->message);
     slice_unref(&call->batch);
     finish(o, status);
 }

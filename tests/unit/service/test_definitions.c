@@ -24,6 +24,7 @@ struct call {
     struct definition_req req;
     bool is_done;
     int status;
+    struct error error;
 };
 
 static struct access_node node;
@@ -35,6 +36,7 @@ static void on_done(struct definition_req *req, int status)
     struct call *c = (struct call *)req;
     c->is_done = true;
     c->status = status;
+    error_copy(&c->error, req->error);
 }
 
 static bool is_done(void *data)
@@ -101,7 +103,7 @@ static void test_declaring_again_compares_and_writes_nothing(void **state)
         0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "2s"}), .compared_count = 1)),
                      ERR_DEFINITION_DIFFERS);
-    assert_string_equal(call.req.message,
+    assert_string_equal(call.error.message,
                         "inequivalent setting 'ttl' for queue 'q' in vhost '/': its value is '1s'");
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .must_be_new = true)), ERR_EXISTS);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .is_exclusive = true)), ERR_QUEUE_LOCKED);
@@ -143,7 +145,7 @@ static void test_invalid_definitions_are_rejected(void **state)
     assert_int_equal(RUN(queue_declare, admin, &((struct queue_declaration){.vhost = "v", .name = "q"})),
                      ERR_UNKNOWN_VHOST);
     assert_int_equal(RUN(binding_add, admin, "/", &bad_match), ERR_UNKNOWN_QUEUE);
-    assert_string_equal(call.req.message, "no queue 'q' in vhost '/'");
+    assert_string_equal(call.error.message, "no queue 'q' in vhost '/'");
     assert_int_equal(RUN(binding_remove, admin, "/", &bad_match), 0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q")), 0);
     assert_int_equal(RUN(binding_add, admin, "/", &bad_match), ERR_INVALID_ARGUMENT);

@@ -16,8 +16,11 @@ static struct cluster *cluster;
 static struct cluster_op op;
 static char filler[FILLER_BYTES + 1];
 
+static struct error op_error;
+
 static void on_done(struct cluster_op *done)
 {
+    error_copy(&op_error, done->error);
     done->data = done;
 }
 
@@ -31,7 +34,7 @@ static int await(void)
     run_until(node.cluster.env, is_done, &op, 60000);
     int status = op.status;
     if (status != 0)
-        assert_non_null(strstr(op.message, "limit metadata_bytes"));
+        assert_non_null(strstr(op_error.message, "limit metadata_bytes"));
     op = (struct cluster_op){0};
     return status;
 }

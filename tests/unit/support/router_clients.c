@@ -27,7 +27,7 @@ static void record_outcome(struct call_outcome *outcome, int status)
 static void on_defined(struct definition_req *req, int status)
 {
     if (status != 0)
-        fail_msg("%s", req->message);
+        fail_msg("%s", req->error->message);
     record_outcome(req->data, status);
 }
 

@@ -227,13 +227,13 @@ void api_finish_access(struct admin_req *req, int status, json_t *result)
     struct api_call *call = req->data;
     if (status != 0) {
         json_decref(result);
-        api_fail(call, status, req->message);
+        api_fail(call, status, req->error->message);
         return;
     }
     json_object_set_new(result, "metadata_version",
                         json_integer((json_int_t)view_metadata_version(call->service)));
-    if (req->message[0] != '\0')
-        json_object_set_new(result, "warning", json_string(req->message));
+    if (req->error->message[0] != '\0')
+        json_object_set_new(result, "warning", json_string(req->error->message));
     api_respond(call, result);
 }
 

@@ -245,7 +245,7 @@ static void on_listed(struct listing_req *req, int status)
 {
     const struct listing_result *r = req->result;
     if (status != 0) {
-        api_fail(req->data, status, req->message);
+        api_fail(req->data, status, req->error->message);
         return;
     }
     const Flotilla__Archive__Header *h = r->newest;
@@ -263,7 +263,7 @@ static void on_listed(struct listing_req *req, int status)
     set_archive_time(result, "stale_ms", h->timeline,
                      h->stale_restore_point > h->restore_point ? h->time_ms : 0);
     set_gaps(result, h->timeline, h->gaps, h->n_gaps, r->oldest_ms);
-    set_text(result, "failure", req->message);
+    set_text(result, "failure", req->error->message);
     api_respond(req->data, result);
 }
 

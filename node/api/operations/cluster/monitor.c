@@ -227,7 +227,7 @@ static void list_connections(struct api_call *call)
 
 static void on_closed(struct clients_req *req, int error)
 {
-    api_finish(req->data, error, req->message);
+    api_finish(req->data, error, req->error->message);
 }
 
 static void close_connection(struct api_call *call)

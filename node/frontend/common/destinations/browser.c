@@ -126,7 +126,7 @@ static void on_scanned(struct inspect_req *req, int status)
     b->is_scanning = false;
     if (b->status == 0 && status != 0) {
         b->status = status;
-        snprintf(b->error, sizeof b->error, "%s", req->text);
+        snprintf(b->error, sizeof b->error, "%s", error_describe(req->error));
     }
     b->is_complete = req->is_complete && b->dropped_bytes == 0;
     if (b->dropped_bytes == 0) {
@@ -171,7 +171,7 @@ static void check_access(struct browser *b)
 {
     const struct queue_meta *q = view_opened_queue(b->session->service, b->options.queue_id);
     if (q != NULL && (b->status = authorize_queue(b->session, NULL, ACL_READ, q->vhost, q->name)) != 0)
-        snprintf(b->req.text, sizeof b->req.text, "the user may no longer read queue '%.200s'", q->name);
+        snprintf(b->error, sizeof b->error, "the user may no longer read queue '%.200s'", q->name);
 }
 
 static void advance(struct env_timer *timer)

@@ -61,7 +61,7 @@ struct destination_op {
     struct list node;
     struct env *env;
     struct env_task task;
-    int status;
+    struct error error;                                  /* Of the last step, and then of the call. */
     void (*next)(struct destination_op *op, int status); /* Continues after the pending step. */
     struct definition_req definition;
     struct inspect_req inspection;
@@ -132,7 +132,7 @@ static void on_finished(struct env_task *task)
     struct destination_op *op = container_of(task, struct destination_op, task);
     struct destination_req *req = op->req;
     destination_cb cb = op->cb;
-    int status = op->status;
+    int status = op->error.code;
     if (op->all != NULL) {
         list_remove(&op->node);
         op->all->op_count--;
@@ -145,17 +145,18 @@ static void on_finished(struct env_task *task)
         req->op = NULL;
         req->subscription = status == 0 && op->is_consumer ? subscription_create(op) : NULL;
         req->destination = op->destination;
-        strcpy(req->message, status != 0 ? op->definition.text : "");
+        snprintf(req->message, sizeof req->message, "%.*s", (int)sizeof req->message - 1,
+                 status != 0 ? op->error.message : "");
     }
     free(op);
     if (req != NULL)
         cb(req, status);
 }
 
-/* The explanation of an error is in `definition.text`. */
+/* The explanation of an error is in `op->error`. */
 static void finish(struct destination_op *op, int status)
 {
-    op->status = status;
+    op->error.code = status;
     env_defer(op->env, &op->task, on_finished);
 }
 
@@ -164,7 +165,7 @@ __attribute__((format(printf, 3, 4))) static void fail(struct destination_op *op
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->definition.text, sizeof op->definition.text, format, arguments);
+    error_vset(&op->error, status, format, arguments);
     va_end(arguments);
     finish(op, status);
 }
@@ -190,13 +191,15 @@ static void resume(struct destination_op *op, int status)
 
 static void on_defined(struct definition_req *req, int status)
 {
-    resume(req->data, status);
+    struct destination_op *op = req->data;
+    error_copy(&op->error, req->error);
+    resume(op, status);
 }
 
 static void on_inspected(struct inspect_req *req, int status)
 {
     struct destination_op *op = req->data;
-    strcpy(op->definition.text, req->message);
+    error_copy(&op->error, req->error);
     resume(op, status);
 }
 

@@ -140,8 +140,11 @@ struct replica_list admin_replica_list(const int32_t *ids, int32_t count)
 static void finish_item(struct admin_item *item, int status, int16_t error)
 {
     struct admin_call *call = item->call;
-    if (status != 0)
-        admin_reject(item, error, item->req.message[0] != '\0' ? item->req.message : error_text(status));
+    if (status != 0) {
+        const char *text = error_describe(item->req.error);
+        const char *copy = arena_strndup(&call->request->arena, text, strlen(text));
+        admin_reject(item, error, copy != NULL ? copy : error_text(status));
+    }
     call->pending--;
     start_items(call);
 }

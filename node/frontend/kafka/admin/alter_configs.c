@@ -102,7 +102,7 @@ struct group_alteration {
 static void on_group_altered(struct definition_req *req, int status)
 {
     struct admin_item *item = req->data;
-    item->req.message = req->message;
+    item->req.error = req->error;
     admin_item_done(&item->req, status);
 }
 

@@ -60,7 +60,7 @@ static void on_altered(struct admin_req *req, int status)
 {
     struct request *r = req->data;
     if (status != 0) {
-        fail(r, status, req->message);
+        fail(r, status, req->error->message);
         return;
     }
     const struct kafka_alter_reassignments_request *m = r->message;

@@ -15,7 +15,7 @@ static void on_done(struct admin_req *req, int status)
     struct kafka_unregister_broker_response response = kafka_unregister_broker_response_default;
     response.error_code = error_of(status);
     if (status != 0)
-        response.error_message = kafka_string_of(req->message);
+        response.error_message = kafka_string_of(req->error->message);
     kafka_respond(req->data, &response);
 }
 

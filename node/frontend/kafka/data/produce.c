@@ -31,6 +31,7 @@ struct produce_item {
     struct unacked_batch unacked;
     bool done;
     int16_t error;
+    const char *message; /* NULL if there is none. */
     struct kafka_produce_response_record_error *record_errors;
     int32_t record_error_count;
 };
@@ -38,7 +39,7 @@ struct produce_item {
 struct kafka_produce {
     struct request *request; /* NULL after the response has been sent. */
     struct env_timer timeout;
-    struct arena errors; /* Holds the record errors of the items. */
+    struct arena errors; /* Holds the messages and the record errors of the items. */
     /* Bytes of the frame that are not charged to the quota yet. The first call charges all of them. */
     size_t uncharged_bytes;
     uint32_t throttle_ms;
@@ -57,8 +58,7 @@ static void fill_partition(const struct produce_item *item, struct kafka_produce
     p->error_code = item->done ? item->error : KAFKA_ERR_REQUEST_TIMED_OUT;
     p->base_offset = p->error_code == KAFKA_ERR_NONE ? call->base_offset : -1;
     if (p->error_code != KAFKA_ERR_NONE) {
-        bool has_message = call->message != NULL && call->message[0] != '\0';
-        p->error_message = has_message ? kafka_string_of(call->message) : kafka_string_null();
+        p->error_message = kafka_string_of(item->message);
         p->record_errors.items = item->record_errors;
         p->record_errors.count = item->record_error_count;
         return;
@@ -163,23 +163,25 @@ static bool is_abortable(const struct produce_item *item, int status)
            (status == ERR_INVALID_TRANSACTION_STATE && item->call.transactional_id != NULL);
 }
 
-/* Copies the record errors that fit, because the response waits for the other partitions. */
-static void keep_record_errors(struct kafka_produce *produce, struct produce_item *item, int status)
+/* Copies the message and the record errors that fit, because the response waits for the other partitions. */
+static void keep_errors(struct kafka_produce *produce, struct produce_item *item, int status)
 {
     struct arena *arena = &produce->errors;
     struct produce_call *call = &item->call;
     size_t allocated_bytes = arena->allocated_bytes;
-    bool is_violation = status == ERR_CONTRACT_VIOLATED; /* Its message belongs to the first record. */
-    if (is_violation)
-        call->message = error_text(status);
-    item->record_errors = KAFKA_NEW(arena, produce_response_record_error, call->record_error_count);
+    const char *text = call->error->message;
+    if (text[0] != '\0') {
+        const char *copy = arena_strndup(arena, text, strlen(text));
+        item->message = copy != NULL ? copy : error_text(status);
+    }
+
+    if (call->record_error_count > 0)
+        item->record_errors = KAFKA_NEW(arena, produce_response_record_error, call->record_error_count);
     for (size_t i = 0; item->record_errors != NULL && i < call->record_error_count; i++) {
         const struct record_error *error = &call->record_errors[i];
         const char *message = arena_strndup(arena, error->message, strlen(error->message));
         if (message == NULL)
             break;
-        if (i == 0 && is_violation)
-            call->message = message;
         item->record_errors[i].batch_index = (int32_t)error->index;
         item->record_errors[i].batch_index_error_message = kafka_string_of(message);
         item->record_error_count++;
@@ -191,8 +193,8 @@ static void on_produced(struct produce_call *call, int status)
 {
     struct produce_item *item = container_of(call, struct produce_item, call);
     struct kafka_produce *produce = call->data;
-    if (status != 0 && call->record_error_count > 0 && produce->request != NULL)
-        keep_record_errors(produce, item, status);
+    if (status != 0 && produce->request != NULL)
+        keep_errors(produce, item, status);
     if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* The batch itself is invalid. */
         finish_item(item, KAFKA_ERR_INVALID_RECORD);
     else if (status == ERR_NOT_PRIMARY) /* Clients keep the batch, and retry until their delivery timeout. */

@@ -59,9 +59,8 @@ static void reject_classic_group(struct request *r, const char *group, const cha
 
 static void respond_failure(struct group_req *base, int status)
 {
-    bool has_message = base->message != NULL && base->message[0] != '\0';
     if (status == ERR_MIXED_PROTOCOLS)
-        reject_classic_group(base->data, base->group, has_message ? base->message : error_text(status));
+        reject_classic_group(base->data, base->group, error_describe(base->error));
     else if (status == ERR_FENCED_EPOCH)
         respond_error(base->data, KAFKA_ERR_FENCED_MEMBER_EPOCH,
                       "the epoch is not one of this member's: give up all partitions and join again");
@@ -69,7 +68,7 @@ static void respond_failure(struct group_req *base, int status)
         respond_error(base->data,
                       status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST
                                                   : kafka_group_error(base, status),
-                      has_message ? base->message : error_text(status));
+                      error_describe(base->error));
 }
 
 static void on_polled(struct group_req *base, int status)
@@ -186,10 +185,9 @@ static void on_share_heartbeat(struct group_req *base, int status)
     const struct share_heartbeat_req *req = container_of(base, struct share_heartbeat_req, base);
     struct kafka_share_heartbeat_response response = kafka_share_heartbeat_response_default;
     if (status != 0) {
-        bool has_message = base->message != NULL && base->message[0] != '\0';
         response.error_code =
             status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST : kafka_share_group_error(base, status);
-        response.error_message = kafka_string_of(has_message ? base->message : error_text(status));
+        response.error_message = kafka_string_of(error_describe(base->error));
     } else {
         response.member_id = kafka_string_of(req->member_id);
         response.member_epoch = req->new_epoch;
@@ -215,7 +213,9 @@ void kafka_share_heartbeat(struct request *r)
         decode_text(r, m->rack_id, &req->rack)) {
         share_heartbeat(request_session(r), req, on_share_heartbeat);
     } else {
-        req->base.message = "a string contains a zero byte, or is too long";
-        on_share_heartbeat(&req->base, ERR_INVALID_ARGUMENT);
+        struct error error;
+        req->base.error = &error;
+        on_share_heartbeat(&req->base, error_set(&error, ERR_INVALID_ARGUMENT,
+                                                 "a string contains a zero byte, or is too long"));
     }
 }

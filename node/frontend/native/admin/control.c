@@ -4,7 +4,7 @@
 
 static void on_controlled(struct admin_req *req, int status)
 {
-    request_fail(req->data, status, req->message);
+    request_fail(req->data, status, req->error->message);
 }
 
 void native_node_control(struct request *r, const ProtobufCMessage *message)

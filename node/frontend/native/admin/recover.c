@@ -43,7 +43,7 @@ static void on_recovered(struct admin_req *req, int error)
 {
     /* The response frees the request's state. */
     struct recovery_report report = container_of(req, struct recover_state, req)->report;
-    Flotilla__Status status = status_make(error, req->message);
+    Flotilla__Status status = status_make(error, req->error->message);
     Flotilla__Recovery__Response response = FLOTILLA__RECOVERY__RESPONSE__INIT;
     response.status = &status;
     response.n_logs = error == 0 ? report.count : 0;

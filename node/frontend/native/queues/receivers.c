@@ -258,7 +258,7 @@ static void on_found(struct definition_req *req, int status)
         request_finish(r);
     } else if (status != 0) {
         destroy(n, NULL, NULL);
-        request_fail(r, status, req->message);
+        request_fail(r, status, req->error->message);
     } else {
         open_receiver(n, req->queue_id, m);
     }

@@ -82,7 +82,7 @@ static void on_inspected(struct inspect_req *req, int status)
             return;
         }
     }
-    complete(call, status, req->message);
+    complete(call, status, req->error->message);
 }
 
 static void locate(struct call *call, int64_t target, partition_query_cb cb)
@@ -131,12 +131,12 @@ static void on_last_located(struct partition_query *query, int status)
 
 static void on_cursor_saved(struct saved_cursor *b, int status)
 {
-    complete(container_of(b, struct call, saved_cursor), status, status != 0 ? b->op.message : NULL);
+    complete(container_of(b, struct call, saved_cursor), status, status != 0 ? b->op.error->message : NULL);
 }
 
 static void on_sought(struct inspect_req *req, int status)
 {
-    complete(container_of(req, struct call, inspection), status, req->message);
+    complete(container_of(req, struct call, inspection), status, req->error->message);
 }
 
 static void on_target_located(struct partition_query *query, int status)
@@ -185,7 +185,7 @@ static void seek(struct call *call)
 static void on_unsubscribed(struct inspect_req *req, int status)
 {
     complete(container_of(req, struct call, inspection), status == ERR_UNKNOWN_QUEUE ? 0 : status,
-             req->message);
+             req->error->message);
 }
 
 /* The queue stays while another partition is subscribed. */

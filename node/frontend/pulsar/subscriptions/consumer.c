@@ -42,7 +42,7 @@ struct creation {
     struct env_task rejection;
     uint32_t partition;
     int64_t start;
-    int status;
+    struct error error;
     char topic[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
     struct queue_setting settings[5];
     void (*cb)(void *data, int status, const char *message);
@@ -62,21 +62,22 @@ static void end_creation(struct creation *n, int status, const char *message)
 
 static void on_subscribed(struct inspect_req *req, int status)
 {
-    end_creation(container_of(req, struct creation, seek), status, req->message);
+    end_creation(container_of(req, struct creation, seek), status, req->error->message);
 }
 
 static void on_declared(struct definition_req *req, int status)
 {
     struct creation *n = container_of(req, struct creation, req);
     const struct queue_meta *q = view_opened_queue(n->session.service, req->queue_id);
+    error_copy(&n->error, req->error);
     if (status == 0 && q != NULL &&
         (q->storage != QUEUE_ATTACHED || strcmp(q->settings.topic, n->topic) != 0)) {
-        status = ERR_DEFINITION_DIFFERS;
-        snprintf(req->text, sizeof req->text,
-                 "queue '%s' does not read the topic; delete it, or rename the subscription", n->name);
+        status =
+            error_set(&n->error, ERR_DEFINITION_DIFFERS,
+                      "queue '%s' does not read the topic; delete it, or rename the subscription", n->name);
     }
     if (status != 0 || (n->consumer != NULL && n->consumer->is_finished))
-        end_creation(n, status, req->message);
+        end_creation(n, status, n->error.message);
     else
         queue_resubscribe(&n->session, &n->seek, req->queue_id, n->partition, n->start, on_subscribed);
 }
@@ -84,7 +85,7 @@ static void on_declared(struct definition_req *req, int status)
 static void on_rejected(struct env_task *task)
 {
     struct creation *n = container_of(task, struct creation, rejection);
-    on_declared(&n->req, n->status);
+    end_creation(n, n->error.code, n->error.message);
 }
 
 /* Creates the queue and subscribes the partition, as far as that is needed. The clients implement attempt
@@ -108,19 +109,17 @@ static void create(const struct creation *arguments, const struct topic_consumer
     n->start = o->start == STREAM_START_NEXT ? INT64_MAX : 0;
     if (n->consumer != NULL)
         n->consumer->subscribing = &n->seek;
-    n->req.message = n->req.text; /* For a rejection. */
     snprintf(n->topic, sizeof n->topic, "%s", o->topic);
     int length = snprintf(n->name, sizeof n->name, "pulsar:%s:%s", o->topic, o->subscription);
-    if ((n->status = authorize(&n->session, ACL_READ, ACL_TOPIC, n->topic)) != 0) {
-        snprintf(n->req.text, sizeof n->req.text, "user '%.200s' may not read topic '%s'", n->session.user,
-                 n->topic);
+    int denial = authorize(&n->session, ACL_READ, ACL_TOPIC, n->topic);
+    if (denial != 0) {
+        error_set(&n->error, denial, "user '%.200s' may not read topic '%s'", n->session.user, n->topic);
     } else if (o->subscription[0] == '\0' || length > QUEUE_NAME_MAX) {
-        n->status = ERR_INVALID_ARGUMENT;
-        snprintf(n->req.text, sizeof n->req.text,
-                 "a subscription needs a name, which may have %zu bytes together with that of its topic",
-                 QUEUE_NAME_MAX - strlen("pulsar::"));
+        error_set(&n->error, ERR_INVALID_ARGUMENT,
+                  "a subscription needs a name, which may have %zu bytes together with that of its topic",
+                  QUEUE_NAME_MAX - strlen("pulsar::"));
     }
-    if (n->status != 0)
+    if (n->error.code != 0)
         env_defer(n->session.service->env, &n->rejection, on_rejected);
     else
         queue_declare(&n->session, &n->req,
@@ -303,7 +302,7 @@ static void on_saved_cursor_taken(struct saved_cursor *b, int status)
     if (c->is_finished)
         saved_cursor_release(c, true);
     else if (status != 0)
-        on_ended(c, status, b->op.message);
+        on_ended(c, status, b->op.error->message);
     else
         open_reader(c, keeps_start ? o->start : STREAM_START_OFFSET,
                     keeps_start ? o->start_at : seek->offset);

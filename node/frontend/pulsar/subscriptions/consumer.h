@@ -11,7 +11,7 @@
 #include "proto/schema/metadata.pb-c.h"
 
 struct saved_cursor;
-typedef void (*saved_cursor_cb)(struct saved_cursor *b, int status); /* `op.message` explains an error. */
+typedef void (*saved_cursor_cb)(struct saved_cursor *b, int status); /* `op.error` explains an error. */
 
 struct saved_cursor {
     Flotilla__SavedCursor record;

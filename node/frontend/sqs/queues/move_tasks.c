@@ -59,7 +59,7 @@ static void on_started(struct move_task_req *req, int status)
     if (status == 0)
         sqs_respond(req->data, json_pack("{s:o}", "TaskHandle", handle_of(req->task_id, req->queue)));
     else
-        fail(req->data, status, req->message);
+        fail(req->data, status, req->error->message);
 }
 
 static void start_task(struct sqs_call *call)
@@ -87,7 +87,7 @@ static void on_canceled(struct move_task_req *req, int status)
         sqs_respond(call, json_pack("{s:I}", "ApproximateNumberOfMessagesMoved",
                                     (json_int_t)move_task_progress(task, &req->stats)));
     else
-        fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+        fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error->message);
 }
 
 static void cancel_task(struct sqs_call *call)
@@ -144,7 +144,7 @@ static void on_described(struct move_task_req *req, int status)
     struct sqs_call *call = req->data;
     const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
     if (q == NULL) {
-        fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+        fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error->message);
         return;
     }
     json_t *max_results = json_object_get(call->input, "MaxResults"), *results = json_array();

@@ -64,7 +64,7 @@ static const struct queue_meta *queue_or_end(struct sqs_call *call)
 
 static void on_changed(struct definition_req *req, int status)
 {
-    end_with_status(req->data, status, req->message);
+    end_with_status(req->data, status, req->error->message);
 }
 
 /* ---- the life cycle ---- */
@@ -74,7 +74,7 @@ static void on_found(struct definition_req *req, int status)
     if (status == 0)
         end(req->data, json_pack("{s:o}", "QueueUrl", sqs_queue_url(req->data, req->name)));
     else
-        end_with_status(req->data, status, req->message);
+        end_with_status(req->data, status, req->error->message);
 }
 
 static bool check_new_name(const char *name, json_t *attributes, struct sqs_error *error)
@@ -136,7 +136,7 @@ static void cancel_inspection(struct sqs_call *call)
 
 static void on_purged(struct inspect_req *req, int status)
 {
-    end_with_status(req->data, status, req->message);
+    end_with_status(req->data, status, req->error->message);
 }
 
 static void purge_queue(struct sqs_call *call)
@@ -152,7 +152,7 @@ static void on_described(struct inspect_req *req, int status)
     struct sqs_call *call = req->data;
     const struct queue_meta *q;
     if (status != 0)
-        end_with_status(call, status, req->message);
+        end_with_status(call, status, req->error->message);
     else if ((q = queue_or_end(call)) != NULL)
         end_with_map(
             call, "Attributes",

@@ -113,7 +113,7 @@ bool sns_ended(struct definition_req *req, int status)
     if (status == 0)
         return false;
     struct sqs_call *call = req->data;
-    sns_error_from_status(&((struct sns_state *)call->state)->error, status, req->message);
+    sns_error_from_status(&((struct sns_state *)call->state)->error, status, req->error->message);
     sns_end(call, NULL);
     return true;
 }

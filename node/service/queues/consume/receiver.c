@@ -385,7 +385,7 @@ static void complete_requests(struct receiver *r)
 static void add_request(struct receiver *r, struct source_req *req, enum request_kind kind, source_cb cb)
 {
     req->kind = (int)kind;
-    async_begin(&req->async, &source_req_type, r->owner.router->env, NULL);
+    async_begin(&req->async, &source_req_type, r->owner.router->env);
     req->cb = cb;
     req->position = r->owner.settle_position;
     list_push(&r->requests, &req->node);
@@ -810,7 +810,7 @@ void receiver_limit_polls(struct receiver *r, size_t max_bytes)
 void receiver_poll(struct receiver *r, struct source_req *req, uint32_t max, source_cb cb)
 {
     ASSERT(r->poll == NULL && !r->options.is_consumer);
-    async_begin(&req->async, &source_req_type, r->owner.router->env, NULL);
+    async_begin(&req->async, &source_req_type, r->owner.router->env);
     req->cb = cb;
     req->position = max;
     req->delivered = 0;

@@ -98,7 +98,7 @@ void source_close(struct message_source *s, struct source_req *req, source_cb cb
     s->drained = NULL;
     if (s->type->close(s, req, cb) || cb == NULL)
         return;
-    async_begin(&req->async, &source_req_type, env, NULL);
+    async_begin(&req->async, &source_req_type, env);
     req->cb = cb;
     async_complete_later(&req->async, 0);
     async_submitted(&req->async);

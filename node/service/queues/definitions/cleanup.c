@@ -43,7 +43,8 @@ static void on_probed(struct inspect_req *req, int status)
                               "moving dead letters; check the cluster's health and their target",
                               op->name, op->vhost));
     else if (status != ERR_UNKNOWN_QUEUE)
-        op_finish(op, op_fail(op, status, "queue '%s' in vhost '%s': %s", op->name, op->vhost, req->message));
+        op_finish(op, op_fail(op, status, "queue '%s' in vhost '%s': %s", op->name, op->vhost,
+                              req->error->message));
     else if (q == NULL)
         op_evaluate_again(op);
     else

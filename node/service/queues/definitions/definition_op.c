@@ -24,9 +24,10 @@ const struct metadata *op_metadata(const struct definition_op *op)
 static void deliver(struct async *a)
 {
     struct definition_req *req = container_of(a, struct definition_req, async);
+    static const struct error no_error;
     definition_cb cb = req->op->cb;
     if (a->status == 0)
-        req->text[0] = '\0';
+        a->error = &no_error; /* An earlier evaluation may have failed. */
     free(req->op);
     req->op = NULL;
     cb(req, a->status);
@@ -80,7 +81,7 @@ void definition_op_start(const struct session *session, struct definition_req *r
     req->created = false;
     req->queue_id = 0;
     req->op = op;
-    async_begin(&req->async, &definition_type, session->service->env, req->text);
+    async_begin(&req->async, &definition_type, session->service->env);
     int status;
     if (strlen(op->vhost) > QUEUE_NAME_MAX || strlen(op->name) > QUEUE_NAME_MAX) {
         status = op_fail(op, ERR_INVALID_ARGUMENT, "a name has more than %d bytes; use a shorter one",
@@ -108,7 +109,7 @@ int op_fail(struct definition_op *op, int error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->text, sizeof(op->req->text), format, arguments);
+    async_vexplain(&op->req->async, format, arguments);
     va_end(arguments);
     return error;
 }
@@ -117,10 +118,10 @@ static void fail_with_change(struct definition_op *op)
 {
     const struct cluster_op *change = &op->change;
     if (op->vhost[0] == '\0')
-        op_fail(op, change->status, "%s '%s': %s", op->kind, op->name, change->message);
+        op_fail(op, change->status, "%s '%s': %s", op->kind, op->name, change->error->message);
     else
         op_fail(op, change->status, "%s '%s' in vhost '%s': %s", op->kind, op->name, op->vhost,
-                change->message);
+                change->error->message);
     op_finish(op, change->status);
 }
 

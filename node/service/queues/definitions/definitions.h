@@ -20,7 +20,7 @@ struct queue_definitions *queue_definitions_create(void);
 void queue_definitions_destroy(struct queue_definitions *d);
 
 struct definition_req {
-    /* `message` names the object, and lives as long as the request. A canceled request no longer uses its
+    /* `error` names the object. A canceled request no longer uses its
      * session. */
     ASYNC_HEADER;
 
@@ -30,7 +30,6 @@ struct definition_req {
     char name[QUEUE_NAME_MAX + 1]; /* Its name. */
 
     struct definition_op *op; /* Private. */
-    char text[512];           /* The storage of `message`. */
 };
 typedef void (*definition_cb)(struct definition_req *req, int status);
 

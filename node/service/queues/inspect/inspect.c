@@ -108,7 +108,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, 
         return;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->text, sizeof op->req->text, format, arguments);
+    async_vexplain(&op->req->async, format, arguments);
     va_end(arguments);
     stop_waiting(op);
     async_complete_later(&op->req->async, status); /* It follows the callback of a canceled `stream_range`. */
@@ -151,7 +151,7 @@ static void on_removed(struct cluster_op *removed)
     struct inspect_op *op = container_of(removed, struct inspect_op, removed);
     op->removal = NULL;
     access_change_end(op->audit, removed->status);
-    finish(op, removed->status, "%s", removed->message);
+    finish(op, removed->status, "%s", removed->error->message);
 }
 
 static void start_removal(struct inspect_op *op, const struct queue_meta *q)
@@ -531,7 +531,7 @@ static void on_selection_removed(struct cluster_op *removed)
     } else if (removed->status == ERR_IN_USE) {
         finish(op, ERR_IN_USE, "the queue has consumers or leased messages; stop its consumers first");
     } else if (removed->status != 0) {
-        finish(op, removed->status, "%s", removed->message);
+        finish(op, removed->status, "%s", removed->error->message);
     } else if (op->kind == INSPECT_SCAN) {
         on_scanned(op, response, &(struct slice){0});
     } else {
@@ -763,7 +763,7 @@ static void start(const struct session *session, struct inspect_req *req, uint64
     op->queue_id = queue_id;
     *req = (struct inspect_req){.async = req->async, .op = op};
     list_push(&op->router->inspections, &op->node);
-    async_begin(&req->async, &inspect_type, session->service->env, req->text);
+    async_begin(&req->async, &inspect_type, session->service->env);
     admit(op);
     async_submitted(&req->async);
 }

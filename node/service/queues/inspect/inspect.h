@@ -38,8 +38,8 @@ struct queue_hold {
 };
 
 struct inspect_req {
-    /* A `timeout_ms` of 0 means no limit, or 30 seconds for a purge or a deletion. `message` lives as long as
-     * the request. A canceled request no longer uses its session. */
+    /* A `timeout_ms` of 0 means no limit, or 30 seconds for a purge or a deletion. A canceled request no
+     * longer uses its session. */
     ASYNC_HEADER;
 
     /* Results. */
@@ -66,7 +66,6 @@ struct inspect_req {
     bool has_more_holds; /* True if queue_list_holds has reached a limit. */
 
     struct inspect_op *op; /* Private. */
-    char text[512];        /* The storage of `message`. */
 };
 typedef void (*inspect_cb)(struct inspect_req *req, int status);
 

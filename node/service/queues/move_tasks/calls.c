@@ -39,7 +39,7 @@ static const char not_active[] = "the move task does not exist or has ended";
 
 static void finish(struct call *c, int status, const char *message)
 {
-    snprintf(c->req->text, sizeof(c->req->text), "%s", message);
+    async_explain_text(&c->req->async, message);
     async_complete(&c->req->async, status);
     free(c);
 }
@@ -79,7 +79,7 @@ static void on_stored(struct cluster_op *change)
     if (change->status == ERR_IN_USE || change->status == ERR_EXISTS)
         find_queue_later(c);
     else
-        finish(c, change->status, change->status == ERR_NOT_FOUND ? not_active : change->message);
+        finish(c, change->status, change->status == ERR_NOT_FOUND ? not_active : change->error->message);
 }
 
 static void store(struct call *c, Flotilla__MoveTaskRecord *task, const char *operation)
@@ -143,7 +143,7 @@ static void on_described(struct inspect_req *inspection, int status)
     c->req->has_stats = status == 0;
     c->req->stats = inspection->stats;
     if (status != 0 || c->kind == CALL_DESCRIBE)
-        finish(c, status, inspection->message);
+        finish(c, status, inspection->error->message);
     else if (c->kind == CALL_START)
         store_new_task(c);
     else
@@ -175,7 +175,7 @@ static bool is_equal(const Flotilla__MoveTaskRecord *task, const struct move_tas
 static void wait_or_reject(struct call *c, const Flotilla__MoveTaskRecord *active)
 {
     struct service *s = c->session->service;
-    char message[sizeof(c->req->text)];
+    char message[ERROR_MESSAGE_SIZE];
     bool may_end_soon =
         active->state == MOVE_TASK_CANCELING ||
         (active->rate == 0 && cluster_time_ms(s->cluster) - active->started_ms < BRIEF_TASK_MS);
@@ -194,7 +194,7 @@ static void on_target_found(struct definition_req *lookup, int status)
     struct call *c = container_of(lookup, struct call, lookup);
     const Flotilla__MoveTaskRecord *active = active_task(c);
     if (status != 0)
-        finish(c, status, lookup->message);
+        finish(c, status, lookup->error->message);
     else if (c->spec.target != NULL && lookup->queue_id == c->req->queue_id)
         finish(c, ERR_INVALID_ARGUMENT, "the target of a redrive must be another queue");
     else if (active != NULL && active->id == c->req->task_id)
@@ -219,7 +219,8 @@ static int check_selector(const char *text, char *message, size_t size)
 static void check_start(struct call *c, const struct queue_meta *q)
 {
     const Flotilla__MoveTaskRecord *same = queue_move_task(q, c->req->task_id);
-    int status = check_selector(text_of(c->spec.selector), c->lookup.text, sizeof(c->lookup.text));
+    struct error error;
+    int status = check_selector(text_of(c->spec.selector), error.message, sizeof(error.message));
     if (same != NULL && is_equal(same, &c->spec))
         finish(c, 0, "");
     else if (same != NULL)
@@ -227,10 +228,12 @@ static void check_start(struct call *c, const struct queue_meta *q)
     else if (q->owner.session_id != 0)
         finish(c, ERR_INVALID_ARGUMENT,
                "a redrive outlives its client, so it cannot read an exclusive queue");
-    else if (status == 0 && c->spec.target != NULL)
+    else if (status != 0)
+        finish(c, status, error.message);
+    else if (c->spec.target != NULL)
         queue_find(c->session, &c->lookup, c->req->vhost, c->spec.target, ACL_WRITE, on_target_found);
     else
-        on_target_found(&c->lookup, status);
+        on_target_found(&c->lookup, 0);
 }
 
 /* ---- the interface ---- */
@@ -243,7 +246,7 @@ static void on_queue_found(struct definition_req *lookup, int status)
     if (status == 0 && q == NULL)
         finish(c, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
     else if (status != 0 || (c->kind == CALL_DESCRIBE && active_task(c) == NULL))
-        finish(c, status, lookup->message);
+        finish(c, status, lookup->error->message);
     else if (c->kind == CALL_START)
         check_start(c, q);
     else
@@ -272,7 +275,7 @@ static void begin(const struct call *arguments, move_task_cb cb)
     c->started_ns = env_now_ns(c->session->service->env);
     c->inspection.timeout_ms = c->req->timeout_ms;
     c->req->cb = cb;
-    async_begin(&c->req->async, &call_type, c->session->service->env, c->req->text);
+    async_begin(&c->req->async, &call_type, c->session->service->env);
     find_queue(&c->timer);
     async_submitted(&c->req->async);
 }

@@ -44,7 +44,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct edit_op *op, int
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(op->req->text, sizeof(op->req->text), format, arguments);
+    async_vexplain(&op->req->async, format, arguments);
     va_end(arguments);
     access_change_end(op->audit, status);
     edited_close(&op->edited);
@@ -106,7 +106,7 @@ static void on_redriven(struct inspect_req *step, int status)
         await_arrival(op);
     else if (status != 0 || step->count > 0 ||
              env_sabotaged(op->session->service->env, SABOTAGE_EDIT_CONFLICT_HIDDEN))
-        finish(op, status, "%s", step->message);
+        finish(op, status, "%s", step->error->message);
     else if (step->changes_sent > 1)
         finish(op, ERR_OUTCOME_UNKNOWN,
                "the queue's leader has changed, and this edit or another request has taken message %s; check "
@@ -180,7 +180,8 @@ static void on_value_encoded(struct reencoding *r, int status)
 {
     struct edit_op *op = container_of(r, struct edit_op, value);
     if (status != 0)
-        finish(op, status, "cannot encode the new value with the schema of the old one: %s", r->message);
+        finish(op, status, "cannot encode the new value with the schema of the old one: %s",
+               r->error->message);
     else
         edit_and_redrive(op);
 }
@@ -189,7 +190,7 @@ static void on_key_encoded(struct reencoding *r, int status)
 {
     struct edit_op *op = container_of(r, struct edit_op, key);
     if (status != 0)
-        finish(op, status, "cannot encode the new key with the schema of the old one: %s", r->message);
+        finish(op, status, "cannot encode the new key with the schema of the old one: %s", r->error->message);
     else
         encode(op, &op->value, on_value_encoded);
 }
@@ -213,7 +214,7 @@ static void on_target_found(struct definition_req *lookup, int status)
     struct edit_op *op = lookup->data;
     op->target_id = lookup->queue_id;
     if (status != 0)
-        finish(op, status, "%s", lookup->message);
+        finish(op, status, "%s", lookup->error->message);
     else if (op->target_id == op->queue_id)
         finish(op, ERR_INVALID_ARGUMENT, "the target of a redrive must be another queue");
     else if (op->state == 0)
@@ -242,7 +243,7 @@ static void on_letter_read(struct inspect_req *step, int status)
     struct edit_op *op = step->data;
     const struct record_header *origin;
     if (status != 0)
-        finish(op, status, "%s", step->message);
+        finish(op, status, "%s", step->error->message);
     else if (op->state == 0)
         finish(op, ERR_NOT_FOUND, "queue '%s' has no message %s; it may have been redriven", op->req->queue,
                op->id);
@@ -273,7 +274,7 @@ static void on_queue_found(struct definition_req *lookup, int status)
     struct edit_op *op = lookup->data;
     op->queue_id = lookup->queue_id;
     if (status != 0)
-        finish(op, status, "%s", lookup->message);
+        finish(op, status, "%s", lookup->error->message);
     else if (op->req->target != NULL)
         find_target(op, op->req->target, strlen(op->req->target));
     else
@@ -289,7 +290,7 @@ void dead_letter_edit(const struct session *session, struct edit_req *req, edit_
     struct edit_op *op = memory_alloc(sizeof(*op));
     *op = (struct edit_op){.session = session, .req = req, .lookup.data = op};
     req->cb = cb;
-    async_begin(&req->async, &edit_type, session->service->env, req->text);
+    async_begin(&req->async, &edit_type, session->service->env);
     message_position_format(op->id, req->ref.partition, req->ref.offset);
     queue_find(session, &op->lookup, req->vhost, req->queue, ACL_READ, on_queue_found);
     async_submitted(&req->async);

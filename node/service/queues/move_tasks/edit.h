@@ -27,7 +27,6 @@ struct edit_req {
 
     /* Private. */
     void (*cb)(struct edit_req *req, int status);
-    char text[512]; /* The storage of `message`. */
 };
 typedef void (*edit_cb)(struct edit_req *req, int status);
 

@@ -27,7 +27,6 @@ struct move_task_req {
 
     /* Private. */
     void (*cb)(struct move_task_req *req, int status);
-    char text[512]; /* The storage of `message`. */
 };
 typedef void (*move_task_cb)(struct move_task_req *req, int status);
 

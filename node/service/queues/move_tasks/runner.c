@@ -204,7 +204,7 @@ static void on_scan_failed(struct task_run *r, int status)
 {
     if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED && status != ERR_NOT_ENOUGH_REPLICAS &&
         status != ERR_SHUTTING_DOWN && status != ERR_NOT_PRIMARY)
-        set_error(r, status, r->inspection.message);
+        set_error(r, status, r->inspection.error->message);
     if (status == ERR_QUEUE_STATE_FULL && r->may_have_returns) /* Returned messages are open. */
         scan_again(r);
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);

@@ -222,7 +222,7 @@ static void on_scanned(struct inspect_req *scan, int status)
     if (!resume(c))
         return;
     if (status != 0) {
-        fail(c, status == ERR_UNKNOWN_QUEUE ? ERR_NOT_READY : status, scan->message);
+        fail(c, status == ERR_UNKNOWN_QUEUE ? ERR_NOT_READY : status, scan->error->message);
     } else if (scan->count > 0) {
         open_original(c, &c->found, c->next_offset - 1,
                       c->next_offset > c->outcome.offset ? retry_in_its_group : help);
@@ -354,7 +354,7 @@ static void on_created(struct cluster_op *op)
 {
     struct fifo_claim *c = container_of(op, struct fifo_claim, creation);
     if (resume(c))
-        fail(c, log_creation_is_rejected(op->status) ? op->status : ERR_NOT_READY, op->message);
+        fail(c, log_creation_is_rejected(op->status) ? op->status : ERR_NOT_READY, op->error->message);
 }
 
 /* The queue counts towards the shares of the first publisher, because it needs a Raft group. */

@@ -317,9 +317,9 @@ static void on_inbox_created(struct cluster_op *op)
         list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
     bool is_rejected = log_creation_is_rejected(op->status) && m != NULL && m->sequence == p->inbox_sequence;
     if (is_rejected && m->copy->exchange[0] != '\0') {
-        id_map_add(&p->inbox_errors, p->inbox_owner, memory_strdup(op->message));
+        id_map_add(&p->inbox_errors, p->inbox_owner, memory_strdup(op->error->message));
     } else if (is_rejected) {
-        publisher_message_set_error(m, op->status, op->message);
+        publisher_message_set_error(m, op->status, op->error->message);
         list_remove(&m->held_node);
     }
     p->inbox_sequence = 0;

@@ -259,6 +259,11 @@ static void test_rejected_join_leaves_no_member(void **state)
     assert_int_equal(count_listed(""), 0);
 }
 
+static void ignore_result(struct async *a)
+{
+    (void)a;
+}
+
 static void fill_member_table(void)
 {
     static char topic[1 << 20];
@@ -272,11 +277,15 @@ static void fill_member_table(void)
                                       .topic_count = 1};
     session_init_internal(&session, &node.cluster.nodes[0]->service.sessions);
     memset(topic, 'x', sizeof(topic) - 1);
+    async_begin(&req.base.async, &(const struct async_type){.deliver = ignore_result}, NULL);
+    async_submitted(&req.base.async);
+
     unsigned count = 0;
     do
         snprintf(id, sizeof(id), "%u", count++);
     while (share_members_renew(coordinators_share_members(session.service->coordinators), &req, &member) ==
            0);
+    async_complete(&req.base.async, ERR_GROUP_FULL);
 }
 
 static void test_full_member_table_rejects_only_growth(void **state)

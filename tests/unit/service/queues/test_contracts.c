@@ -15,6 +15,7 @@ static struct local_nodes *const cluster = &f.cluster;
 static struct test_publisher *const p = &f.publishers[0];
 static struct call_outcome outcome;
 static struct inspect_req scan_req;
+static struct error scan_error;
 static unsigned node;         /* The publisher's node. */
 static struct visitor *admin; /* At the controller, which is another node. */
 static uint64_t checked, plain;
@@ -91,10 +92,16 @@ static void on_listed(struct inspect_req *req, const struct scanned_message *m)
     strncat(listed, (const char *)m->record.value + m->record.value_size - 1, 1);
 }
 
+static void on_scanned(struct inspect_req *req, int status)
+{
+    error_copy(&scan_error, req->error);
+    on_inspected(req, status);
+}
+
 static void start_scan(uint64_t queue_id, const struct scan *scan)
 {
     scan_req.data = &outcome;
-    queue_scan(&f.at[node].session, &scan_req, queue_id, scan, on_inspected);
+    queue_scan(&f.at[node].session, &scan_req, queue_id, scan, on_scanned);
 }
 
 static int scan_all(uint64_t queue_id, struct scan scan)
@@ -254,7 +261,7 @@ static void test_redrive_stops_at_a_violation_unless_it_is_leased(void **state)
     publish("plain", "456");
     test_publisher_confirm(p);
     assert_int_equal(scan_all(plain, redrive), ERR_CONTRACT_VIOLATED);
-    assert_non_null(strstr(scan_req.message, "message 0:3"));
+    assert_non_null(strstr(scan_error.message, "message 0:3"));
     assert_string_equal(content(checked), "123");
     assert_string_equal(content(plain), "x456");
 

@@ -50,8 +50,8 @@ static void on_changed(struct definition_req *req, int status)
         js_request_fail(r, JS_WORK_QUEUE_UNFILTERED,
                         "multiple non-filtered consumers not allowed on workqueue stream");
     else if (status == ERR_INVALID_CONFIG)
-        js_request_fail(r, JS_CONSUMER_INVALID, "%s", req->message);
-    else if (!js_request_failed(r, status, req->message))
+        js_request_fail(r, JS_CONSUMER_INVALID, "%s", req->error->message);
+    else if (!js_request_failed(r, status, req->error->message))
         js_consumer_respond_with_info(r, req->queue_id, req->created);
 }
 

@@ -91,7 +91,7 @@ static void on_described(struct inspect_req *req, int status)
 {
     struct js_request *r = req->data;
     struct description *d = r->state;
-    if (js_request_failed(r, status, req->message))
+    if (js_request_failed(r, status, req->error->message))
         return;
     d->stats = req->partitions[0];
     const struct queue_meta *q = view_queue(&r->session, d->queue_id);
@@ -125,7 +125,7 @@ struct lookup {
 
 static void on_deleted(struct definition_req *req, int status)
 {
-    if (!js_request_failed(req->data, status, req->message))
+    if (!js_request_failed(req->data, status, req->error->message))
         js_request_respond(req->data, json_pack("{s:b}", "success", true));
 }
 
@@ -133,7 +133,7 @@ static void on_found(struct definition_req *req, int status)
 {
     struct js_request *r = req->data;
     struct lookup *l = r->state;
-    if (js_request_failed(r, status, req->message))
+    if (js_request_failed(r, status, req->error->message))
         return;
     const struct queue_meta *q = view_queue(&r->session, req->queue_id);
     if (q == NULL || js_consumer_name(q) == NULL)
@@ -254,7 +254,7 @@ static void on_listed(struct inspect_req *req, int status)
 {
     struct js_request *r = req->data;
     struct listing *l = r->state;
-    if (js_request_failed(r, status == ERR_UNKNOWN_QUEUE ? 0 : status, req->message))
+    if (js_request_failed(r, status == ERR_UNKNOWN_QUEUE ? 0 : status, req->error->message))
         return;
     json_t *info = status == 0 ? describe(r, l->queue_ids[l->next], req->partitions[0], false) : NULL;
     if (info != NULL) {

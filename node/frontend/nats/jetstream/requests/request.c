@@ -144,7 +144,7 @@ void *js_request_state(struct js_request *r, size_t size, void (*close)(void *st
 static void on_caught_up(struct admin_req *req, int status)
 {
     struct js_request *r = req->data;
-    if (!js_request_failed(r, status, req->message))
+    if (!js_request_failed(r, status, req->error->message))
         r->operation->handle(r);
 }
 

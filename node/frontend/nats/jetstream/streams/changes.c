@@ -40,7 +40,7 @@ static void on_changed(struct admin_req *req, int status)
         js_request_restart(r);
     else if (status == ERR_IN_USE)
         js_request_fail(r, JS_SUBJECTS_OVERLAP, "subjects overlap with an existing stream");
-    else if (!js_request_failed(r, status, req->message))
+    else if (!js_request_failed(r, status, req->error->message))
         js_handle_stream_info(r);
 }
 
@@ -93,7 +93,7 @@ void js_handle_stream_update(struct js_request *r)
 
 static void on_deleted(struct admin_req *req, int status)
 {
-    if (!js_request_failed(req->data, status, req->message))
+    if (!js_request_failed(req->data, status, req->error->message))
         js_request_respond(req->data, json_pack("{s:b}", "success", true));
 }
 
