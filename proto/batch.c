@@ -5,7 +5,6 @@
 #include "proto/kafka/migration.h"
 #include "proto/record.h"
 #include "proto/reserved_headers.h"
-#include <stdio.h>
 
 enum {
     LENGTH_AT = 8,
@@ -170,8 +169,8 @@ static const char *batch_check_header(const struct batch_header *header, bool is
     return NULL;
 }
 
-static int validate(const void *data, size_t size, bool is_copy, struct batch_header *header, char *reason,
-                    size_t reason_size)
+static int validate(const void *data, size_t size, bool is_copy, struct batch_header *header,
+                    struct error *error)
 {
     int rc = ERR_CORRUPT;
     const char *problem = batch_check_bytes(data, size, header);
@@ -182,20 +181,17 @@ static int validate(const void *data, size_t size, bool is_copy, struct batch_he
     }
     if (problem == NULL)
         return 0;
-    snprintf(reason, reason_size, "%s", problem);
-    return rc;
+    return error_set(error, rc, "%s", problem);
 }
 
-int batch_validate(const void *data, size_t size, struct batch_header *header, char *reason,
-                   size_t reason_size)
+int batch_validate(const void *data, size_t size, struct batch_header *header, struct error *error)
 {
-    return validate(data, size, false, header, reason, reason_size);
+    return validate(data, size, false, header, error);
 }
 
-int batch_validate_copy(const void *data, size_t size, struct batch_header *header, char *reason,
-                        size_t reason_size)
+int batch_validate_copy(const void *data, size_t size, struct batch_header *header, struct error *error)
 {
-    return validate(data, size, true, header, reason, reason_size);
+    return validate(data, size, true, header, error);
 }
 
 static bool record_headers_ok(struct record_fields *f, bool *has_restricted)
@@ -227,8 +223,7 @@ static inline const char *record_check(struct reader *r, int64_t min_delta, int6
 
 int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
                         struct record_limits limits, struct record_visitor *visitor,
-                        struct batch_timestamps *timestamps, bool *has_restricted, char *reason,
-                        size_t reason_size)
+                        struct batch_timestamps *timestamps, bool *has_restricted, struct error *error)
 {
     struct batch_timestamps range = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
     const int64_t holes = (header->attributes & BATCH_SPARSE) != 0
@@ -241,23 +236,19 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
     for (int32_t i = 0; i < header->record_count; i++) {
         const unsigned char *start = r.at;
         const char *problem = record_check(&r, f.offset_delta + 1, i + holes, &f, has_restricted);
-        if (problem != NULL) {
-            snprintf(reason, reason_size, "record %d of %d %s", i, header->record_count, problem);
-            return ERR_INVALID_ARGUMENT;
-        }
-        if (f.header_count > limits.header_count) {
-            snprintf(reason, reason_size,
-                     "record %d has %zu headers, over the limit of %zu; move them into its value", i,
-                     f.header_count, limits.header_count);
-            return ERR_TOO_LARGE;
-        }
-        if ((size_t)(r.at - start) > limits.size) {
-            snprintf(reason, reason_size,
-                     "record %d has %zu bytes after decompression, over the limit of %zu; raise the topic's "
-                     "max.message.bytes above its size",
-                     i, (size_t)(r.at - start), limits.size);
-            return ERR_TOO_LARGE;
-        }
+        if (problem != NULL)
+            return error_set(error, ERR_INVALID_ARGUMENT, "record %d of %d %s", i, header->record_count,
+                             problem);
+        if (f.header_count > limits.header_count)
+            return error_set(error, ERR_TOO_LARGE,
+                             "record %d has %zu headers, over the limit of %zu; move them into its value", i,
+                             f.header_count, limits.header_count);
+        if ((size_t)(r.at - start) > limits.size)
+            return error_set(
+                error, ERR_TOO_LARGE,
+                "record %d has %zu bytes after decompression, over the limit of %zu; raise the topic's "
+                "max.message.bytes above its size",
+                i, (size_t)(r.at - start), limits.size);
         if (visitor != NULL) {
             /* The copy lets the compiler keep `f` in registers. */
             const struct record_fields visited = {.timestamp_delta = f.timestamp_delta,
@@ -274,20 +265,18 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
         range.min_ms = timestamp_ms < range.min_ms ? timestamp_ms : range.min_ms;
         range.max_ms = timestamp_ms > range.max_ms ? timestamp_ms : range.max_ms;
     }
-    if (reader_left(&r) != 0) {
-        snprintf(reason, reason_size, "%zu bytes follow the last record", reader_left(&r));
-        return ERR_INVALID_ARGUMENT;
-    }
+    if (reader_left(&r) != 0)
+        return error_set(error, ERR_INVALID_ARGUMENT, "%zu bytes follow the last record", reader_left(&r));
     *timestamps = range;
     return 0;
 }
 
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
-                           struct batch_timestamps *timestamps, char *reason, size_t reason_size)
+                           struct batch_timestamps *timestamps, struct error *error)
 {
     bool has_restricted;
     return batch_visit_records(header, records, size, (struct record_limits){SIZE_MAX, SIZE_MAX}, NULL,
-                               timestamps, &has_restricted, reason, reason_size);
+                               timestamps, &has_restricted, error);
 }
 
 int32_t batch_find_keyless(const void *records, size_t size)

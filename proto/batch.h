@@ -58,6 +58,7 @@
 #define PROTO_BATCH_H
 
 #include "proto/bytes.h"
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -211,10 +212,8 @@ bool batch_crc_ok(const void *data, const struct batch_header *header);
 /* Validates a batch from a client, except for its records. The size and CRC must match, the codec must be
  * known, it must not be a control batch, and count = lastOffsetDelta + 1 >= 1 must hold. Returns 0;
  * ERR_CORRUPT if the bytes are not a batch or were changed in transit; or ERR_INVALID_ARGUMENT if the batch
- * is intact but may not be produced. On an error, `reason` receives at most `reason_size` bytes, terminator
- * included. `header` is filled in unless the result is ERR_CORRUPT. */
-int batch_validate(const void *data, size_t size, struct batch_header *header, char *reason,
-                   size_t reason_size);
+ * is intact but may not be produced. `header` is filled in unless the result is ERR_CORRUPT. */
+int batch_validate(const void *data, size_t size, struct batch_header *header, struct error *error);
 
 /* The range of the record timestamps of a batch. Records with BATCH_NO_TIMESTAMP are left out; if there are
  * no others, min_ms > max_ms. */
@@ -225,9 +224,9 @@ struct batch_timestamps {
 
 /* Validates the uncompressed records of a batch in one pass: each record and each of its headers parses, the
  * offset deltas count up from 0, and exactly header->record_count records fill the `size` bytes. Derives
- * `timestamps` from the records. Returns 0, or ERR_INVALID_ARGUMENT with a `reason` as above. */
+ * `timestamps` from the records. Returns 0, or ERR_INVALID_ARGUMENT. */
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
-                           struct batch_timestamps *timestamps, char *reason, size_t reason_size);
+                           struct batch_timestamps *timestamps, struct error *error);
 
 /* Returns the position of the first of these validated records that has a null key, or -1. */
 int32_t batch_find_keyless(const void *records, size_t size);

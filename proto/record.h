@@ -140,12 +140,11 @@ struct record_limits {
 };
 
 /* Works like batch_validate_records, and passes each well-formed record, without its headers, to `visitor`
- * unless that is NULL. Returns ERR_TOO_LARGE and a reason for a record that exceeds `limits`. Sets
+ * unless that is NULL. Returns ERR_TOO_LARGE for a record that exceeds `limits`. Sets
  * `has_restricted` to true if a header satisfies header_may_be_restricted. */
 int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
                         struct record_limits limits, struct record_visitor *visitor,
-                        struct batch_timestamps *timestamps, bool *has_restricted, char *reason,
-                        size_t reason_size);
+                        struct batch_timestamps *timestamps, bool *has_restricted, struct error *error);
 
 /* Copies the headers that stay to `kept`, which has space for all, and returns their number. */
 typedef size_t header_filter_fn(void *data, const struct record *record, struct record_header *kept);

@@ -27,7 +27,7 @@ struct offsets_commit_req {
      * group may then have members even if the client does not name one, as before KIP-447. */
     const struct transaction_claim *transaction;
     uint64_t creator;  /* Set by the caller: a user_tag, or 0. */
-    char message[160]; /* Explanation of an error status; may be empty. */
+    struct error error; /* The result. Its code is the status of the callback. */
 
     /* The remaining fields are private. */
     struct env_task task;

@@ -5,7 +5,6 @@
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,32 +15,27 @@ enum {
     PENDING_BYTES_RESERVED = 256 * 1024,
 };
 
-static int check_offset(const struct offset_commit *commit, char *message, size_t message_size)
+static int check_offset(const struct offset_commit *commit, struct error *error)
 {
     if (offsets_metadata_fits(commit->metadata, commit->metadata_size))
         return 0;
-    snprintf(message, message_size, "partition %u: metadata is longer than %d characters", commit->partition,
-             OFFSETS_METADATA_MAX);
-    return ERR_INVALID_ARGUMENT;
+    return error_set(error, ERR_INVALID_ARGUMENT, "partition %u: metadata is longer than %d characters",
+                     commit->partition, OFFSETS_METADATA_MAX);
 }
 
-static int check(const char *group, const struct offset_commit *commits, size_t count, char *message,
-                 size_t message_size)
+static int check(const char *group, const struct offset_commit *commits, size_t count, struct error *error)
 {
     size_t group_size = strlen(group);
-    if (group_size > OFFSETS_GROUP_MAX) {
-        snprintf(message, message_size, "a group id is limited to %d bytes, this one has %zu",
-                 OFFSETS_GROUP_MAX, group_size);
-        return ERR_INVALID_GROUP;
-    }
-    if (count == 0 || count > OFFSETS_COMMIT_MAX) {
-        snprintf(message, message_size, "a commit must have 1 to %d offsets, but this one has %zu",
-                 OFFSETS_COMMIT_MAX, count);
-        return ERR_INVALID_ARGUMENT;
-    }
+    if (group_size > OFFSETS_GROUP_MAX)
+        return error_set(error, ERR_INVALID_GROUP, "a group id is limited to %d bytes, this one has %zu",
+                         OFFSETS_GROUP_MAX, group_size);
+    if (count == 0 || count > OFFSETS_COMMIT_MAX)
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "a commit must have 1 to %d offsets, but this one has %zu", OFFSETS_COMMIT_MAX,
+                         count);
     int status = 0;
     for (size_t i = 0; i < count && status == 0; i++)
-        status = check_offset(&commits[i], message, message_size);
+        status = check_offset(&commits[i], error);
     return status;
 }
 
@@ -67,42 +61,39 @@ static size_t unsettled_bytes(const struct group_state *state)
 
 /* Checks the table's size limit, assuming that all pending offsets and records in flight add new offsets. */
 static int check_bytes(const struct group_state *state, const char *group,
-                       const struct offset_commit *commits, size_t count, char *message, size_t message_size)
+                       const struct offset_commit *commits, size_t count, struct error *error)
 {
     size_t kept = offsets_table_bytes(state->offsets);
     if (kept + unsettled_bytes(state) < limit_value(partition_env(state->partition), LIMIT_OFFSET_BYTES) ||
         !grows_table(state->offsets, group, commits, count))
         return 0;
-    if (limit_admits(partition_env(state->partition), LIMIT_OFFSET_BYTES, kept + 1)) {
-        snprintf(message, message_size, "too many offsets are being committed at the group's coordinator");
-        return ERR_OVERLOADED;
-    }
-    snprintf(message, message_size, "%s", limit_message(partition_env(state->partition), LIMIT_OFFSET_BYTES));
-    return ERR_TOO_LARGE;
+    if (limit_admits(partition_env(state->partition), LIMIT_OFFSET_BYTES, kept + 1))
+        return error_set(error, ERR_OVERLOADED,
+                         "too many offsets are being committed at the group's coordinator");
+    return error_set(error, ERR_TOO_LARGE, "%s",
+                     limit_message(partition_env(state->partition), LIMIT_OFFSET_BYTES));
 }
 
 /* Rejects the first commit of a new group if the limit on groups is reached. */
-static int check_group_count(const struct group_state *state, const char *group, char *message,
-                             size_t message_size)
+static int check_group_count(const struct group_state *state, const char *group, struct error *error)
 {
     uint32_t max = state->service != NULL ? state->service->options.engine.groups_max : 0;
     if (offsets_table_has_group(state->offsets, group) ||
         limit_admits_up_to(partition_env(state->partition), LIMIT_GROUPS, max,
                            offsets_table_group_count(state->offsets) + 1))
         return 0;
-    snprintf(message, message_size, "%s", limit_message(partition_env(state->partition), LIMIT_GROUPS));
-    return ERR_INVALID_GROUP;
+    return error_set(error, ERR_INVALID_GROUP, "%s",
+                     limit_message(partition_env(state->partition), LIMIT_GROUPS));
 }
 
 static int check_capacity(const struct group_state *state, const char *group,
-                          const struct offset_commit *commits, size_t count, char *message,
-                          size_t message_size)
+                          const struct offset_commit *commits, size_t count, struct error *error)
 {
-    int status = check_bytes(state, group, commits, count, message, message_size);
-    return status != 0 ? status : check_group_count(state, group, message, message_size);
+    int status = check_bytes(state, group, commits, count, error);
+    return status != 0 ? status : check_group_count(state, group, error);
 }
 
-static int check_pending_bytes(const struct group_state *state, char *message, size_t message_size)
+static int check_pending_bytes(const struct group_state *state, struct error *error)
 {
     size_t bytes = unsettled_bytes(state);
     if (bytes < PENDING_BYTES_RESERVED ||
@@ -110,9 +101,8 @@ static int check_pending_bytes(const struct group_state *state, char *message, s
          offsets_table_bytes(state->offsets) + bytes <
              limit_value(partition_env(state->partition), LIMIT_OFFSET_BYTES)))
         return 0;
-    snprintf(message, message_size, "%s",
-             limit_message(partition_env(state->partition), LIMIT_PENDING_OFFSET_BYTES));
-    return ERR_OVERLOADED;
+    return error_set(error, ERR_OVERLOADED, "%s",
+                     limit_message(partition_env(state->partition), LIMIT_PENDING_OFFSET_BYTES));
 }
 
 /* ---- encoding ---- */
@@ -165,6 +155,8 @@ static void finish(struct offsets_commit_req *req, int status)
     partition_set_close(&req->partitions);
     free(req->group);
     free(req->member_id);
+
+    req->error.code = status;
     req->cb(req, status);
 }
 
@@ -184,7 +176,8 @@ static void reject(struct offsets_commit_req *req, int status)
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
 {
     struct offsets_commit_req *req = container_of(outbox, struct offsets_commit_req, outbox);
-    snprintf(req->message, sizeof(req->message), "%s", message != NULL ? message : "");
+    if (status != 0 && message != NULL)
+        error_set(&req->error, status, "%s", message);
     finish(req, status);
 }
 
@@ -239,19 +232,18 @@ void offsets_commit_as(struct partition *coordinator, struct offsets_commit_req 
     req->cb = cb;
     req->partition = coordinator;
     req->env = partition_env(coordinator);
-    req->message[0] = '\0';
+    error_clear(&req->error);
     list_init(&req->node);
     group_records_init(&req->records);
     req->partitions = (struct partition_set){0};
     req->group = memory_strdup(group);
     req->member_id = memory_strdup(member_id);
     req->member_epoch = member_epoch;
-    int status = check(group, commits, count, req->message, sizeof(req->message));
+    int status = check(group, commits, count, &req->error);
     if (status == 0)
-        status = check_capacity(partition_state(coordinator), group, commits, count, req->message,
-                                sizeof(req->message));
+        status = check_capacity(partition_state(coordinator), group, commits, count, &req->error);
     if (status == 0 && req->transaction != NULL)
-        status = check_pending_bytes(partition_state(coordinator), req->message, sizeof(req->message));
+        status = check_pending_bytes(partition_state(coordinator), &req->error);
     if (status == 0)
         status = encode(req, group, commits, count);
     if (status != 0)

@@ -7,9 +7,9 @@
 #include "node/partition/partition.h"
 
 struct partition_gate {
-    /* Receives each valid batch as the producer has sent it, and may set req->check_status and req->message
-     * to reject it. Returns true to have it submitted immediately. Otherwise it and all later batches wait,
-     * and both arguments stay valid, until partition_resume_produce. */
+    /* Receives each valid batch as the producer has sent it, and may set req->check_status to the result of
+     * produce_fail to reject it. Returns true to have it submitted immediately. Otherwise it and all later
+     * batches wait, and both arguments stay valid, until partition_resume_produce. */
     bool (*prepare)(struct partition_gate *gate, struct produce_req *req, const struct slice *batch);
     /* Returns true if the records below `end_offset` may be acknowledged. Otherwise they wait for
      * partition_release_responses or the end of the term. */

@@ -215,17 +215,13 @@ void produce_submit(struct partition *p, struct produce_req *req, const struct s
 /* Submits or rejects a request that has waited for the verification of a transaction. */
 void produce_resubmit(struct partition *p, struct produce_req *req, const struct slice *batch,
                       const struct batch_header *header);
-/* Formats the reason for an error into req->message, and returns `status`. */
-int produce_fail(struct produce_req *req, int status, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
 /* Reports a proposed batch or marker to the partition's extension, if it has one. */
 void produce_report_proposed(struct partition *p, const struct slice *batch);
 
 /* ---- producer_limits.c ---- */
 
-/* Returns 0 if the leader may add a producer to this partition's table, else ERR_LIMIT_REACHED with the
- * reason in `message`. */
-int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size);
+/* Returns 0 if the leader may add a producer to this partition's table, else ERR_LIMIT_REACHED. */
+int producers_admit(struct partition *p, int64_t id, const char *user, struct error *error);
 /* Makes the producer of a proposed batch or marker count for `user`. Here and above, that may be NULL. */
 void producers_note_user(struct partition *p, int64_t id, const char *user);
 /* Returns true if the leader may add a producer for a marker. `user` is from user_tag_format. */

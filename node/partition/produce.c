@@ -13,8 +13,6 @@
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -43,9 +41,12 @@ static void count_response(struct broker_metrics *m, const struct produce_req *r
         return;
     }
     histogram_record(&m->stages[STAGE_ACK], now_ns - req->started_ns);
-    m->acks[req->durability == ACKS_ALL
-                ? DURABILITY_ALL
-                : (req->durability == ACKS_LEADER ? DURABILITY_LEADER : DURABILITY_NONE)]++;
+    if (req->durability == ACKS_ALL)
+        m->acks[DURABILITY_ALL]++;
+    else if (req->durability == ACKS_LEADER)
+        m->acks[DURABILITY_LEADER]++;
+    else
+        m->acks[DURABILITY_NONE]++;
     if (req->duplicate)
         m->duplicates++;
 }
@@ -78,15 +79,6 @@ void produce_complete(struct broker *b, struct produce_req *req, int status)
     list_push(&b->completed, &req->node);
     b->responses_queued++;
     env_defer(b->env, &b->complete, on_complete);
-}
-
-int produce_fail(struct produce_req *req, int status, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(req->message, sizeof req->message, format, arguments);
-    va_end(arguments);
-    return status;
 }
 
 /* ---- outcome of a proposal ---- */
@@ -220,6 +212,23 @@ static int check_admission(struct partition *p, struct produce_req *req, size_t 
         return produce_fail(req, ERR_OVERLOADED, "%s", limit_message(b->options.env, LIMIT_PRODUCE_BYTES));
     int status = check_space(p, req);
     return status == 0 && req->acks == ACKS_ALL ? check_in_sync(p, req) : status;
+}
+
+static int admit_batch(const struct partition *p, struct produce_req *req, size_t size)
+{
+    const struct broker_options *options = &p->broker->options;
+    enum batch_purpose purpose = req->only_deletes ? BATCH_DELETES : BATCH_ADDS;
+    struct error error;
+    if (options->admit == NULL ||
+        options->admit(options->admit_data, p->raft_group_id, purpose, size, &error) == 0)
+        return 0;
+    return produce_fail_with(req, &error);
+}
+
+static int admit_producer(struct partition *p, struct produce_req *req, int64_t producer_id)
+{
+    struct error error;
+    return producers_admit(p, producer_id, req->user, &error) == 0 ? 0 : produce_fail_with(req, &error);
 }
 
 /* Completes the request if the batch already has the requested durability; otherwise makes it wait. */
@@ -415,14 +424,11 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         status = propose_owner(p, header->producer_id, req->chain_owner);
     if (status == 0)
         status = removals_admit(p, req);
-    const struct broker_options *options = &p->broker->options;
     /* The extension comes first, because it finds duplicates, which need no space. */
     if (status == 0 && p->extension != NULL)
         status = p->extension->admit(p->extension_state, req, header, batch);
-    if (status == 0 && options->admit != NULL)
-        status = options->admit(options->admit_data, partition_group_id(p),
-                                req->only_deletes ? BATCH_DELETES : BATCH_ADDS, batch->size, req->message,
-                                sizeof req->message);
+    if (status == 0)
+        status = admit_batch(p, req, batch->size);
     if (status == 0)
         status = start_admitted(p, batch, header, gets_append_time(p, req, header), &f);
     if (status != 0)
@@ -618,7 +624,7 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
         return report_gap_if_leader(
             p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.ticket));
     if (end.offset < 0)
-        status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
+        status = admit_producer(p, req, header->producer_id);
     return status != 0 ? status : propose(p, req, batch, header);
 }
 
@@ -687,7 +693,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
             return produce_fail(req, ERR_FENCED_PRODUCER,
                                 "the producer was removed when its user lost access, so this batch may be "
                                 "stored already; create a new producer");
-        int status = producers_admit(p, header->producer_id, req->user, req->message, sizeof req->message);
+        int status = admit_producer(p, req, header->producer_id);
         return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:

@@ -1,11 +1,10 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
-#include "node/env/thresholds.h"
 #include "node/env/decode_pool.h"
+#include "node/env/thresholds.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,6 +39,7 @@ struct job {
     struct validation_options options;
     struct validation validation;
     int status;
+    struct error error; /* Set if `status` is negative. */
 };
 
 void produce_workers_init(struct produce_workers *w)
@@ -106,9 +106,10 @@ static void reject_all(struct partition *p)
     while (!list_empty(&p->produce_queue.requests)) {
         struct produce_req *req = pop(p);
         slice_unref(&req->batch);
-        snprintf(req->message, sizeof req->message,
-                 "batches arrive faster than this node can decompress, validate and recompress them");
-        produce_reject(p, req, ERR_OVERLOADED);
+        int status =
+            produce_fail(req, ERR_OVERLOADED,
+                         "batches arrive faster than this node can decompress, validate and recompress them");
+        produce_reject(p, req, status);
     }
 }
 
@@ -137,9 +138,12 @@ static void resume(void *data);
 /* Ends a pass of the request's checks, and returns true if they need another one. */
 static bool check_is_pending(struct partition *p, struct produce_req *req)
 {
-    if (req->header_check != NULL)
-        req->check_status =
-            req->header_check->authorize(req->header_check, req->message, sizeof req->message);
+    struct error error;
+    if (req->header_check != NULL) {
+        req->check_status = req->header_check->authorize(req->header_check, &error);
+        if (req->check_status != 0)
+            produce_fail_with(req, &error);
+    }
     if (req->check == NULL || req->check_status < 0)
         return false;
     /* As before a job, an earlier rejected batch must be noticed before its callback runs. */
@@ -176,7 +180,7 @@ static void submit(struct partition *p, struct produce_req *req, const struct sl
 /* Rejects the request if validation failed. Otherwise submits it, unless it waits for its check or the gate.
  */
 static enum need submit_or_reject(struct partition *p, struct produce_req *req, const struct slice *batch,
-                                  struct validation *v, int status)
+                                  struct validation *v, int status, const struct error *error)
 {
     enum need need = NEEDS_NOTHING;
     if (status == 0 && (check_is_pending(p, req) || is_gated(p, req, batch, v))) {
@@ -184,7 +188,7 @@ static enum need submit_or_reject(struct partition *p, struct produce_req *req, 
     } else if (status == 0) {
         submit(p, req, batch, v);
     } else {
-        snprintf(req->message, sizeof req->message, "%s", v->reason);
+        produce_fail_with(req, error);
         req->record_errors = v->record_errors;
         req->record_error_count = v->record_error_count;
         produce_reject(p, req, status);
@@ -215,7 +219,7 @@ static bool fits_inline(struct broker *b, const struct slice *batch)
 
 /* Returns the status of the batch's validation, or VALIDATION_GAVE_UP if that needs a worker. */
 static int validate_inline(struct partition *p, const struct produce_req *req, const struct slice *batch,
-                           struct validation *v)
+                           struct validation *v, struct error *error)
 {
     struct broker *b = p->broker;
     if (req->check != NULL && !req->check->begin(req->check, false))
@@ -224,7 +228,7 @@ static int validate_inline(struct partition *p, const struct produce_req *req, c
     if (p->machine == NULL && !fits_inline(b, batch))
         return VALIDATION_GAVE_UP;
     const struct validation_options options = options_of(p, req, INLINE_DECOMPRESS_BYTES);
-    int status = validation_run(v, batch, &options);
+    int status = validation_run(v, batch, &options, error);
     b->workers.inline_bytes += v->decompressed_bytes;
     return status;
 }
@@ -235,9 +239,10 @@ static enum need finish_inline(struct partition *p, struct produce_req *req, con
     int status = produce_check_partition(p, req);
     if (status == 0) {
         struct validation v;
-        status = validate_inline(p, req, batch, &v);
+        struct error error;
+        status = validate_inline(p, req, batch, &v, &error);
         if (status != VALIDATION_GAVE_UP)
-            return submit_or_reject(p, req, batch, &v, status);
+            return submit_or_reject(p, req, batch, &v, status, &error);
         /* Check for an earlier rejected batch now, because its callback will have run by the time the worker
          * finishes. */
         status = produce_check_order(p, req);
@@ -316,7 +321,7 @@ static void job_work(struct decode_job *work)
     if (work->needs_more)
         return;
     job->options.memory_bytes = work->max_bytes != SIZE_MAX ? work->max_bytes : 0;
-    job->status = validation_run(&job->validation, &job->batch, &job->options);
+    job->status = validation_run(&job->validation, &job->batch, &job->options, &job->error);
     work->needs_more = job->status == VALIDATION_GAVE_UP;
 }
 
@@ -330,7 +335,7 @@ static void job_done(struct decode_job *work)
     int status = produce_check_partition(p, req);
     enum need need = NEEDS_NOTHING;
     if (status == 0) {
-        need = submit_or_reject(p, req, &job->batch, &job->validation, job->status);
+        need = submit_or_reject(p, req, &job->batch, &job->validation, job->status, &job->error);
     } else {
         slice_unref(&job->validation.recompressed);
         free(job->validation.record_errors);

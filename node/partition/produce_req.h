@@ -6,6 +6,7 @@
 #include "node/base/buf.h"
 #include "node/base/list.h"
 #include "node/partition/producers/batch_origin.h"
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -18,9 +19,9 @@ enum batch_purpose {
     BATCH_MOVES,   /* It has dead letters or redriven messages of another log. */
 };
 
-/* Decides about a batch that is valid and no duplicate. Returns 0, or an error and a message. */
+/* Decides about a batch that is valid and no duplicate. Returns 0 or an error. */
 typedef int batch_admit_fn(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
-                           char *message, size_t message_size);
+                           struct error *error);
 
 enum { KEY_IS_STORED = 1, KEY_IS_HELD };
 /* The result of the search for an idempotency key among those below `end_offset`. */
@@ -29,6 +30,8 @@ struct idempotency_search {
     int64_t end_offset;
     bool has_failed;
 };
+
+enum { PRODUCE_MESSAGE_SIZE = 160 };
 
 struct produce_req {
     void *data;
@@ -57,7 +60,9 @@ struct produce_req {
     int64_t log_append_time_ms; /* The timestamp that the broker assigned, or -1 if it assigned none. */
     int durability;             /* The acks level that the response guarantees. */
     bool duplicate;             /* The batch repeats one that is already proposed or committed. */
-    char message[160];          /* A description of the error; may be empty. */
+    /* The text for the response to a rejected batch, or "". A request exists for each batch, and is therefore
+     * too frequent for a struct error. Set it with produce_fail or produce_fail_with. */
+    char message[PRODUCE_MESSAGE_SIZE];
     /* The records of a client's batch that have failed validation (validation.h). Valid during the callback.
      */
     struct record_error *record_errors;
@@ -75,5 +80,10 @@ struct produce_req {
     int status;
     uint64_t started_ns;
 };
+
+/* Formats the request's message, and returns `status`. */
+ERROR_FORMAT(3) int produce_fail(struct produce_req *req, int status, const char *format, ...);
+/* Copies the error's message into the request, and returns its code. */
+int produce_fail_with(struct produce_req *req, const struct error *error);
 
 #endif

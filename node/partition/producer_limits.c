@@ -17,7 +17,6 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
-#include <stdio.h>
 #include <string.h>
 
 enum {
@@ -98,31 +97,30 @@ static bool fits_share(struct env *env, enum limit_id limit, const void *table, 
     return fits;
 }
 
-static int admit_for_user(struct partition *p, const char *user, char *message, size_t message_size)
+static int admit_for_user(struct partition *p, const char *user, struct error *error)
 {
     const struct broker *b = p->broker;
     enum limit_id limit = LIMIT_PARTITION_PRODUCERS;
     if (fits_share(b->env, limit, p->producers, user, count_of(p, false)) &&
         fits_share(b->env, limit = LIMIT_PRODUCERS, NULL, user, b->producer_count))
         return 0;
-    snprintf(message, message_size, "the user has its share of the limit %s; %s", limit_spec(limit)->name,
-             limit_spec(limit)->remedy);
-    return ERR_LIMIT_REACHED;
+    return error_set(error, ERR_LIMIT_REACHED, "the user has its share of the limit %s; %s",
+                     limit_spec(limit)->name, limit_spec(limit)->remedy);
 }
 
-int producers_admit(struct partition *p, int64_t id, const char *user, char *message, size_t message_size)
+int producers_admit(struct partition *p, int64_t id, const char *user, struct error *error)
 {
     struct broker *b = p->broker;
     size_t count = count_of(p, producer_is_own(id));
     bool fits_partition = count < partition_limit(p);
     producers_report(p);
     if (user != NULL && limit_has_shares(b->env) && count < 2 * partition_limit(p))
-        return admit_for_user(p, user, message, message_size);
+        return admit_for_user(p, user, error);
     if (fits_partition && (producer_is_own(id) || fits_node_limit(p, count)))
         return 0;
     enum limit_id limit = fits_partition ? LIMIT_PRODUCERS : LIMIT_PARTITION_PRODUCERS;
     limit_reached(b->env, limit);
-    snprintf(message, message_size, "%s", limit_message(b->env, limit));
+    error_set(error, ERR_LIMIT_REACHED, "%s", limit_message(b->env, limit));
     LOG_LIMITED(&b->producer_log_limit, env_now_ns(b->env) / NS_PER_MS, p->topic, b->options.logger, LOG_WARN,
                 "rejected a new idempotent producer: too many producers",
                 "group=%s partition_producers=%zu node_producers=%zu node_limit=%zu", p->name, count,
@@ -134,9 +132,8 @@ int producers_admit(struct partition *p, int64_t id, const char *user, char *mes
  * overdraft, and markers without a user may exceed the limits by a quarter. */
 bool producers_admit_marker(struct partition *p, int64_t id, const char *user)
 {
-    char reason[1];
     if (user != NULL && limit_has_shares(p->broker->env))
-        return producers_admit(p, id, user, reason, sizeof reason) == 0;
+        return producers_admit(p, id, user, NULL) == 0;
     size_t limit = node_limit(p->broker);
     return count_of(p, producer_is_own(id)) < partition_limit(p) + partition_limit(p) / 4 &&
            (producer_is_own(id) || p->broker->producer_count < limit + limit / 4);

@@ -34,8 +34,8 @@ struct record_check {
 struct header_check {
     /* Works like records_filter. It runs in each pass over a batch with such a header, on any thread. */
     bool (*filter)(struct header_check *check, const void *records, size_t size, struct bytes *out);
-    /* Runs on the event loop after each complete pass. Returns 0, or an error and a message. */
-    int (*authorize)(struct header_check *check, char *message, size_t message_size);
+    /* Runs on the event loop after each complete pass. Returns 0 or an error. */
+    int (*authorize)(struct header_check *check, struct error *error);
 };
 
 enum { RECORD_ERRORS_MAX = 64 }; /* Limit on the errors that are reported for one batch. */

@@ -9,8 +9,6 @@
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <sys/param.h>
 
 /* The uncompressed records of a batch. */
@@ -21,26 +19,17 @@ struct records {
     bool portable; /* All consumers can read the batch's framing; see codec_decompress. */
 };
 
-__attribute__((format(printf, 3, 4))) static int reject(struct validation *v, int status, const char *format,
-                                                        ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(v->reason, sizeof v->reason, format, arguments);
-    va_end(arguments);
-    return status;
-}
-
 /* Returns ERR_TOO_LARGE if `size` exceeds a limit. `stage` is inserted into the message after the size. */
-static int check_size(struct validation *v, const struct topic_config *config, size_t size, const char *stage)
+static int check_size(const struct topic_config *config, size_t size, const char *stage, struct error *error)
 {
     if (size > config->max_message_bytes)
-        return reject(v, ERR_TOO_LARGE,
-                      "a batch of %zu bytes%s is over the topic's max.message.bytes=%" PRIu32, size, stage,
-                      config->max_message_bytes);
+        return error_set(error, ERR_TOO_LARGE,
+                         "a batch of %zu bytes%s is over the topic's max.message.bytes=%" PRIu32, size, stage,
+                         config->max_message_bytes);
     if (size > BATCH_MAX_SIZE)
-        return reject(v, ERR_TOO_LARGE, "a batch of %zu bytes%s is over the limit of %d bytes for all topics",
-                      size, stage, BATCH_MAX_SIZE);
+        return error_set(error, ERR_TOO_LARGE,
+                         "a batch of %zu bytes%s is over the limit of %d bytes for all topics", size, stage,
+                         BATCH_MAX_SIZE);
     return 0;
 }
 
@@ -55,14 +44,14 @@ struct topic_config validation_config_of_clone(const struct topic_config *config
 }
 
 static int check_header(struct validation *v, const struct slice *batch,
-                        const struct validation_options *options)
+                        const struct validation_options *options, struct error *error)
 {
-    int status = check_size(v, &options->config, batch->size, "");
+    int status = check_size(&options->config, batch->size, "", error);
     if (status == 0)
-        status = (options->is_copy ? batch_validate_copy : batch_validate)(
-            batch->data, batch->size, &v->header, v->reason, sizeof v->reason);
+        status = (options->is_copy ? batch_validate_copy : batch_validate)(batch->data, batch->size,
+                                                                           &v->header, error);
     if (status == 0 && batch_is_transactional(&v->header) && v->header.producer_id < 0)
-        status = reject(v, ERR_INVALID_ARGUMENT, "a transactional batch must have a producer id");
+        status = error_set(error, ERR_INVALID_ARGUMENT, "a transactional batch must have a producer id");
     return status;
 }
 
@@ -84,14 +73,15 @@ static size_t records_bytes_max(const struct validation_options *options, size_t
     return MIN(BATCH_MAX_SIZE, MAX(options->memory_bytes_max / copies, limits_of(options).size));
 }
 
-static int reject_expansion(struct validation *v, size_t max_bytes)
+static int reject_expansion(size_t max_bytes, struct error *error)
 {
-    return reject(v, ERR_TOO_LARGE,
-                  "the records exceed %zu bytes after decompression; send smaller batches%s", max_bytes,
-                  max_bytes < BATCH_MAX_SIZE ? ", raise memory-bytes or lower cores" : "");
+    return error_set(error, ERR_TOO_LARGE,
+                     "the records exceed %zu bytes after decompression; send smaller batches%s", max_bytes,
+                     max_bytes < BATCH_MAX_SIZE ? ", raise memory-bytes or lower cores" : "");
 }
 
-static int decompress(struct validation *v, struct records *records, const struct validation_options *options)
+static int decompress(struct validation *v, struct records *records, const struct validation_options *options,
+                      struct error *error)
 {
     const size_t effort_bytes = options->effort_bytes != 0 ? options->effort_bytes : options->memory_bytes;
     const size_t max_bytes = records_bytes_max(options, 1);
@@ -104,12 +94,12 @@ static int decompress(struct validation *v, struct records *records, const struc
     if (status == ERR_TOO_LARGE && may_give_up)
         return VALIDATION_GAVE_UP;
     if (status == ERR_TOO_LARGE)
-        return reject_expansion(v, max_bytes);
+        return reject_expansion(max_bytes, error);
     /* Do not return the retriable ERR_CORRUPT: the CRC matched, so a retry would send the same bytes. */
     if (status == ERR_CORRUPT)
-        return reject(v, ERR_INVALID_ARGUMENT, "the records are not a complete, valid %s stream",
-                      batch_codec_name(codec));
-    return status;
+        return error_set(error, ERR_INVALID_ARGUMENT, "the records are not a complete, valid %s stream",
+                         batch_codec_name(codec));
+    return status != 0 ? error_set_code(error, status) : 0;
 }
 
 /* Returns true if `later_ms` exceeds `earlier_ms` by more than `limit_ms`. INT64_MAX is no limit. */
@@ -119,33 +109,33 @@ static bool exceeds(int64_t later_ms, int64_t earlier_ms, int64_t limit_ms)
            (uint64_t)later_ms - (uint64_t)earlier_ms > (uint64_t)limit_ms;
 }
 
-static int check_timestamps(struct validation *v, const struct batch_timestamps *timestamps,
-                            const struct validation_options *options)
+static int check_timestamps(const struct validation *v, const struct batch_timestamps *timestamps,
+                            const struct validation_options *options, struct error *error)
 {
     const struct topic_config *config = &options->config;
     if (config->log_append_time || !v->has_timestamps || !options->clock_trusted)
         return 0;
     if (exceeds(timestamps->max_ms, options->now_ms, config->timestamp_after_max_ms))
-        return reject(v, ERR_INVALID_TIMESTAMP,
-                      "timestamp %" PRId64 " is ahead of the broker's time %" PRId64
-                      " by more than message.timestamp.after.max.ms=%" PRId64,
-                      timestamps->max_ms, options->now_ms, config->timestamp_after_max_ms);
+        return error_set(error, ERR_INVALID_TIMESTAMP,
+                         "timestamp %" PRId64 " is ahead of the broker's time %" PRId64
+                         " by more than message.timestamp.after.max.ms=%" PRId64,
+                         timestamps->max_ms, options->now_ms, config->timestamp_after_max_ms);
     if (exceeds(options->now_ms, timestamps->min_ms, config->timestamp_before_max_ms))
-        return reject(v, ERR_INVALID_TIMESTAMP,
-                      "timestamp %" PRId64 " is behind the broker's time %" PRId64
-                      " by more than message.timestamp.before.max.ms=%" PRId64,
-                      timestamps->min_ms, options->now_ms, config->timestamp_before_max_ms);
+        return error_set(error, ERR_INVALID_TIMESTAMP,
+                         "timestamp %" PRId64 " is behind the broker's time %" PRId64
+                         " by more than message.timestamp.before.max.ms=%" PRId64,
+                         timestamps->min_ms, options->now_ms, config->timestamp_before_max_ms);
     return 0;
 }
 
-static int check_keys(struct validation *v, const struct records *records, const struct topic_config *config)
+static int check_keys(const struct records *records, const struct topic_config *config, struct error *error)
 {
     int32_t keyless = topic_config_compacts(config) ? batch_find_keyless(records->data, records->size) : -1;
     if (keyless < 0)
         return 0;
-    return reject(v, ERR_INVALID_ARGUMENT,
-                  "record %" PRId32 " of the batch has no key; a topic with cleanup.policy=compact needs one",
-                  keyless);
+    return error_set(
+        error, ERR_INVALID_ARGUMENT,
+        "record %" PRId32 " of the batch has no key; a topic with cleanup.policy=compact needs one", keyless);
 }
 
 /* Returns what is wrong with one record, or NULL. */
@@ -227,19 +217,21 @@ static int compress(const struct records *records, enum batch_codec codec, const
 /* Builds v->recompressed. The record encoding does not depend on the codec, so the records need no
  * changes. */
 static int recompress(struct validation *v, const struct records *records, enum batch_codec codec,
-                      const struct validation_options *options)
+                      const struct validation_options *options, struct error *error)
 {
     const struct topic_config *config = &options->config;
     if (codec == BATCH_NONE && BATCH_HEADER_SIZE + records->size > config->max_message_bytes)
-        return check_size(v, config, BATCH_HEADER_SIZE + records->size, " after recompression");
+        return check_size(config, BATCH_HEADER_SIZE + records->size, " after recompression", error);
     if (records->size > records_bytes_max(options, 2))
-        return reject_expansion(v, records_bytes_max(options, 2));
+        return reject_expansion(records_bytes_max(options, 2), error);
     struct bytes out;
     bytes_init(&out);
     bytes_extend(&out, BATCH_HEADER_SIZE);
     int status = compress(records, codec, config, &out);
-    if (status == 0)
-        status = check_size(v, config, out.size, " after recompression");
+    if (status != 0)
+        error_set_code(error, status);
+    else
+        status = check_size(config, out.size, " after recompression", error);
     if (status == 0) {
         v->header.size = (uint32_t)out.size;
         v->header.attributes = (uint16_t)(v->header.attributes - batch_codec_of(&v->header) + codec);
@@ -274,7 +266,8 @@ static bool filter_headers(struct records *records, struct header_check *check)
 }
 
 static int check_and_convert(struct validation *v, const struct slice *batch, struct records *records,
-                             enum batch_codec codec, const struct validation_options *options)
+                             enum batch_codec codec, const struct validation_options *options,
+                             struct error *error)
 {
     struct batch_timestamps timestamps;
     bool has_restricted = false;
@@ -283,16 +276,15 @@ static int check_and_convert(struct validation *v, const struct slice *batch, st
         return VALIDATION_GAVE_UP;
     if (options->held_bytes != NULL)
         *options->held_bytes = records->decompressed.size;
-    int status =
-        batch_visit_records(&v->header, records->data, records->size, limits_of(options), options->visitor,
-                            &timestamps, &has_restricted, v->reason, sizeof v->reason);
+    int status = batch_visit_records(&v->header, records->data, records->size, limits_of(options),
+                                     options->visitor, &timestamps, &has_restricted, error);
     if (status != 0)
         return status;
     v->only_deletes = topic_config_compacts(&options->config) && has_only_tombstones(records);
     v->has_timestamps = timestamps.min_ms <= timestamps.max_ms;
-    status = check_timestamps(v, &timestamps, options);
+    status = check_timestamps(v, &timestamps, options, error);
     if (status == 0)
-        status = check_keys(v, records, &options->config);
+        status = check_keys(records, &options->config, error);
     if (status != 0 && options->names_records)
         name_invalid_records(v, records, status, options);
     if (status != 0)
@@ -300,21 +292,23 @@ static int check_and_convert(struct validation *v, const struct slice *batch, st
     repair_header(v, &timestamps, options->is_copy);
     bool needs_filter = has_restricted && options->header_check != NULL;
     if (needs_filter && records->size > records_bytes_max(options, 2))
-        return reject_expansion(v, records_bytes_max(options, 2));
+        return reject_expansion(records_bytes_max(options, 2), error);
     bool is_filtered = needs_filter && filter_headers(records, options->header_check);
     if (is_filtered || codec != batch_codec_of(&v->header) || !records->portable)
-        return options->effort_bytes != 0 && codec != BATCH_NONE ? VALIDATION_GAVE_UP
-                                                                 : recompress(v, records, codec, options);
+        return options->effort_bytes != 0 && codec != BATCH_NONE
+                   ? VALIDATION_GAVE_UP
+                   : recompress(v, records, codec, options, error);
     if (v->header_repaired)
         batch_seal(batch->data, &v->header);
     return 0;
 }
 
-int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options)
+int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options,
+                   struct error *error)
 {
     const struct topic_config *config = &options->config;
     *v = (struct validation){0};
-    int status = check_header(v, batch, options);
+    int status = check_header(v, batch, options, error);
     if (status != 0)
         return status;
     enum batch_codec sent = batch_codec_of(&v->header);
@@ -326,9 +320,9 @@ int validation_run(struct validation *v, const struct slice *batch, const struct
     struct records records = {
         .data = batch->data + BATCH_HEADER_SIZE, .size = batch->size - BATCH_HEADER_SIZE, .portable = true};
     if (sent != BATCH_NONE)
-        status = decompress(v, &records, options);
+        status = decompress(v, &records, options, error);
     if (status == 0)
-        status = check_and_convert(v, batch, &records, stored, options);
+        status = check_and_convert(v, batch, &records, stored, options, error);
     bytes_close(&records.decompressed);
     return status;
 }

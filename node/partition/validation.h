@@ -53,7 +53,6 @@ struct validation {
     bool has_timestamps;       /* At least one record has a timestamp. */
     bool only_deletes;         /* The topic is compacted, and all records are tombstones. */
     size_t decompressed_bytes; /* Size of the decompressed records; also set on failure. */
-    char reason[160];          /* A description of the error, if there is one. */
     /* The first records that lack a key or have an invalid timestamp, or NULL. The caller frees the array,
      * but not its messages. */
     struct record_error *record_errors;
@@ -69,6 +68,7 @@ struct validation {
  *                          or a client's record has too many headers or bytes
  *   ERR_INVALID_TIMESTAMP  a record is outside message.timestamp.{before,after}.max.ms
  *   ERR_OUT_OF_MEMORY      a codec could not allocate its state */
-int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options);
+int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options,
+                   struct error *error);
 
 #endif

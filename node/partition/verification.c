@@ -359,9 +359,8 @@ static int check_join(struct transaction_join_req *req)
     /* Prepared acknowledgements name no user. Their marker adds the producer, within its creator's share. */
     bool is_admitted_later =
         req->user == NULL && limit_has_shares(p->broker->env) && !producer_is_own(req->claim.producer_id);
-    char reason[1];
     if (!is_admitted_later && producer_table_position(p->producers, req->claim.producer_id).epoch < 0 &&
-        producers_admit(p, req->claim.producer_id, req->user, reason, sizeof reason) != 0) {
+        producers_admit(p, req->claim.producer_id, req->user, NULL) != 0) {
         req->message = limit_last_message(p->broker->env);
         return ERR_LIMIT_REACHED;
     }

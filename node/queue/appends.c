@@ -6,7 +6,6 @@
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
-#include <stdio.h>
 #include <stdlib.h>
 
 /* A router's append, from its arrival to the log's callback. */
@@ -194,9 +193,9 @@ int appends_admit(void *data, struct produce_req *req, const struct batch_header
     e->has_admitted_key =
         e->dedup[ID_OF_REQUEST] != NULL && header->producer_id >= PRODUCER_ID_FIRST_KEY && !req->is_copy;
     if (e->leader != NULL && fence_stops_appends(e->leader)) {
-        snprintf(req->message, sizeof req->message,
-                 "a conditional deletion is checking the partition; try again");
-        return ERR_OVERLOADED; /* The service waits after this error, and keeps the order of the batches. */
+        /* The service waits after this error, and keeps the order of the batches. */
+        return produce_fail(req, ERR_OVERLOADED,
+                            "a conditional deletion is checking the partition; try again");
     }
     if (req->data != e) /* Only a router's append is screened. */
         return 0;

@@ -353,7 +353,7 @@ static bool queue_was_deleted(void *data, uint64_t queue_id)
 static int admit_move(void *data, uint64_t log_id, size_t size)
 {
     const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
-    return o->admit != NULL ? o->admit(o->admit_data, log_id, BATCH_MOVES, size, NULL, 0) : 0;
+    return o->admit != NULL ? o->admit(o->admit_data, log_id, BATCH_MOVES, size, NULL) : 0;
 }
 
 static void declined(void *data, uint64_t queue_id, const char *reason)

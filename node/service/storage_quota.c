@@ -367,8 +367,8 @@ void storage_quotas_review(struct service *s)
 
 /* ---- admission ---- */
 
-static int reject(struct storage_quotas *q, const struct account *a, uint64_t limit_bytes, char *message,
-                  size_t message_size)
+static int reject(struct storage_quotas *q, const struct account *a, uint64_t limit_bytes,
+                  struct error *error)
 {
     const struct service *s = q->service;
     char user[2 * USER_NAME_MAX];
@@ -376,13 +376,12 @@ static int reject(struct storage_quotas *q, const struct account *a, uint64_t li
              "the storage quota of user '%.32s' is reached: %" PRIu64 " of %" PRIu64
              " bytes in all replicas; trim its topics or consume its queues",
              a->user, a->used_bytes, limit_bytes);
-    snprintf(message, message_size, "%s", q->rejection);
     q->rejections++;
     q->rejected_ms = env_now_ms(s->env);
     LOG_LIMITED(&q->rejection_log, q->rejected_ms, a->user, s->logger, LOG_WARN,
                 "a storage quota rejects messages", "user=%s used_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
                 logger_quote(user, sizeof user, a->user), a->used_bytes, limit_bytes);
-    return ERR_STORAGE_QUOTA_EXCEEDED;
+    return error_set(error, ERR_STORAGE_QUOTA_EXCEEDED, "%s", q->rejection);
 }
 
 /* Tombstones and moves free space later, so they may exceed the limit. They have ceilings too, because a key
@@ -437,7 +436,7 @@ static bool exceeds_share(const struct storage_quotas *q, const struct account *
 }
 
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
-                        char *message, size_t message_size)
+                        struct error *error)
 {
     const struct service *s = service;
     struct storage_quotas *q = s->storage_quotas;
@@ -464,10 +463,10 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
     }
     if (a->used_bytes + bytes > ceiling_bytes) {
         if (purpose != BATCH_MOVES || !may_overdraw(q, a, log))
-            return reject(q, a, facts.limit_bytes, message, message_size);
+            return reject(q, a, facts.limit_bytes, error);
         set_overdrawn(log);
     } else if (purpose == BATCH_MOVES && exceeds_share(q, a, bytes, ceiling_bytes)) {
-        return ERR_OVERLOADED;
+        return error_set_code(error, ERR_OVERLOADED);
     }
     set_bytes(log, log->bytes + bytes);
     log->changed = q->ticks + 1;

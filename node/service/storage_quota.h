@@ -18,10 +18,10 @@ void storage_quotas_stop(struct service *s);
 void storage_quotas_review(struct service *s);
 
 /* Charges a batch to the owner of a partition or a transient queue that this node leads. `service` is the
- * struct service. Returns 0, or ERR_STORAGE_QUOTA_EXCEEDED and a message. A move gets ERR_OVERLOADED if it
+ * struct service. Returns 0, or ERR_STORAGE_QUOTA_EXCEEDED. A move gets ERR_OVERLOADED if it
  * must wait for the next reports. */
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
-                        char *message, size_t message_size);
+                        struct error *error);
 
 /* Returns true if the attached queue must not suspend the retention of the partition now, because a mere
  * reader has created it, and the topic's owner is about to reach its quota (decision 195). */

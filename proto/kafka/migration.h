@@ -31,8 +31,7 @@ enum {
 #define MIGRATION_ZERO_BYTE "\xc0\x80"
 
 /* Works like batch_validate for a copy. */
-int batch_validate_copy(const void *data, size_t size, struct batch_header *header, char *reason,
-                        size_t reason_size);
+int batch_validate_copy(const void *data, size_t size, struct batch_header *header, struct error *error);
 
 /* Works like batch_builder_add for a record at `offset_delta`, which exceeds that of the previous record. */
 void batch_builder_add_at(struct batch_builder *b, int32_t offset_delta, const struct record *record);

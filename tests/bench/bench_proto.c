@@ -112,14 +112,12 @@ static void step_finish(struct bench *b)
 static void step_validate(struct bench *b)
 {
     struct batch_header header;
-    char reason[64];
 
-    b->checksum += (uint64_t)batch_validate(b->batch.data, b->batch.size, &header, reason, sizeof(reason));
+    b->checksum += (uint64_t)batch_validate(b->batch.data, b->batch.size, &header, NULL);
     struct batch_timestamps timestamps;
     if (batch_codec_of(&header) == BATCH_NONE)
         b->checksum += (uint64_t)batch_validate_records(&header, b->batch.data + BATCH_HEADER_SIZE,
-                                                        b->batch.size - BATCH_HEADER_SIZE, &timestamps,
-                                                        reason, sizeof(reason));
+                                                        b->batch.size - BATCH_HEADER_SIZE, &timestamps, NULL);
 }
 
 static void step_read(struct bench *b)

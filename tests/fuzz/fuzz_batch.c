@@ -59,7 +59,7 @@ static void check_rebuild(struct batch_builder *b, int count, uint32_t sum)
 
     bytes_init(&out);
     ASSERT(batch_builder_finish(b, &options, &out) == 0);
-    ASSERT(batch_validate(out.data, out.size, &header, NULL, 0) == 0);
+    ASSERT(batch_validate(out.data, out.size, &header, NULL) == 0);
     ASSERT(batch_walk(out.data, out.size, batch_builder_size(b), NULL, &sum_again) == count);
     ASSERT(sum_again == sum);
     bytes_close(&out);
@@ -93,7 +93,7 @@ static void check_validation(const uint8_t *data, size_t size)
 
     topic_config_defaults(&options.config);
     options.config.compression = (int32_t)(size % (BATCH_ZSTD + 2)) + TOPIC_COMPRESSION_PRODUCER;
-    if (validation_run(&v, &batch, &options) == 0)
+    if (validation_run(&v, &batch, &options, NULL) == 0)
         check_stored(v.recompressed.size > 0 ? &v.recompressed : &batch, &v.header);
     slice_unref(&v.recompressed);
     slice_unref(&batch);

@@ -29,11 +29,9 @@ int message_reader_init(struct message_reader *r, const Flotilla__Queues__Messag
                         size_t size)
 {
     struct batch_header header;
-    char reason[1];
 
     *r = (struct message_reader){.list = list};
-    if (batch_validate(payload, size, &header, reason, sizeof(reason)) != 0 ||
-        batch_codec_of(&header) != BATCH_NONE ||
+    if (batch_validate(payload, size, &header, NULL) != 0 || batch_codec_of(&header) != BATCH_NONE ||
         (list != NULL && !list_is_valid(list, (size_t)header.record_count)) ||
         batch_reader_init(&r->records, payload, size, 0) != 0)
         return ERR_PROTOCOL;

@@ -104,7 +104,7 @@ static bool match_topics(struct engine_group *g, const Flotilla__MemberValue *me
         return check_topics(g->engine, p, NULL, topics);
     if (p->checked_count == topics->count || p->is_too_complex)
         return true;
-    struct topic_regex *regex = topic_regex_create(p->text, NULL, 0);
+    struct topic_regex *regex = topic_regex_create(p->text, NULL);
     p->is_too_complex = regex == NULL; /* A node with other limits accepted the expression. */
     bool is_complete = p->is_too_complex || check_topics(g->engine, p, regex, topics);
     topic_regex_destroy(regex);

@@ -4,7 +4,6 @@
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -86,23 +85,24 @@ static const char *find_extension(const char *text)
 
 /* ---- compiling and matching ---- */
 
-static pcre2_code *compile(const char *text, char *problem, size_t problem_size)
+static pcre2_code *compile(const char *text, struct error *error)
 {
-    int error;
+    int status;
     size_t offset, size = 0;
     /* The optimization of the start would skip the trial match against an empty name. */
     uint32_t options = PCRE2_ANCHORED | PCRE2_NO_AUTO_POSSESS | PCRE2_NO_START_OPTIMIZE;
-    pcre2_code *code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options, &error, &offset, NULL);
+    pcre2_code *code =
+        pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options, &status, &offset, NULL);
     if (code == NULL) {
         PCRE2_UCHAR reason[120];
-        (void)pcre2_get_error_message(error, reason, sizeof(reason));
-        snprintf(problem, problem_size, "%s at offset %zu", (const char *)reason, offset);
+        (void)pcre2_get_error_message(status, reason, sizeof(reason));
+        error_set(error, ERR_INVALID_PATTERN, "%s at offset %zu", (const char *)reason, offset);
         return NULL;
     }
     (void)pcre2_pattern_info(code, PCRE2_INFO_SIZE, &size);
     if (size <= COMPILED_BYTES_MAX)
         return code;
-    snprintf(problem, problem_size, "it is too complex; use fewer counted repetitions");
+    error_set(error, ERR_INVALID_PATTERN, "it is too complex; use fewer counted repetitions");
     pcre2_code_free(code);
     return NULL;
 }
@@ -115,19 +115,19 @@ static int run(struct topic_regex *r, const char *name)
                            workspace, WORKSPACE_INTS);
 }
 
-struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size)
+struct topic_regex *topic_regex_create(const char *text, struct error *error)
 {
     if (strlen(text) > TOPIC_REGEX_MAX) {
-        snprintf(problem, problem_size, "it is longer than %d bytes", TOPIC_REGEX_MAX);
+        error_set(error, ERR_INVALID_PATTERN, "it is longer than %d bytes", TOPIC_REGEX_MAX);
         return NULL;
     }
     const char *extension = find_extension(text);
     if (extension != NULL) {
-        snprintf(problem, problem_size, "the construct at offset %td is not part of RE2's syntax",
-                 extension - text);
+        error_set(error, ERR_INVALID_PATTERN, "the construct at offset %td is not part of RE2's syntax",
+                  extension - text);
         return NULL;
     }
-    pcre2_code *code = compile(text, problem, problem_size);
+    pcre2_code *code = compile(text, error);
     if (code == NULL)
         return NULL;
     struct topic_regex *r = memory_alloc(sizeof(*r));
@@ -142,7 +142,7 @@ struct topic_regex *topic_regex_create(const char *text, char *problem, size_t p
     int status = run(r, "");
     if (status >= 0 || status == PCRE2_ERROR_NOMATCH)
         return r;
-    snprintf(problem, problem_size, "it is too complex; use fewer alternatives");
+    error_set(error, ERR_INVALID_PATTERN, "it is too complex; use fewer alternatives");
     topic_regex_destroy(r);
     return NULL;
 }

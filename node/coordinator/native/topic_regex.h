@@ -6,6 +6,7 @@
 #ifndef COORDINATOR_NATIVE_TOPIC_REGEX_H
 #define COORDINATOR_NATIVE_TOPIC_REGEX_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -14,8 +15,8 @@ enum { TOPIC_REGEX_MAX = 2048 }; /* Length in bytes. */
 
 struct topic_regex;
 
-/* Compiles an expression. If it is invalid, returns NULL and writes the reason to `problem`. */
-struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size);
+/* Compiles an expression. Returns NULL, with ERR_INVALID_PATTERN, if it is invalid. */
+struct topic_regex *topic_regex_create(const char *text, struct error *error);
 void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
 
 /* Returns false also if the name needs more states than the limit. That is not an error of the expression,

@@ -12,7 +12,6 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <sodium/crypto_generichash_blake2b.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { TIME_SKEW_MS = 1000 /* An earlier leader's time may be ahead by this much. */ };
@@ -415,12 +414,10 @@ int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch
         hold_key(d, req, batch, id);
         return KEY_IS_HELD;
     case FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT:
-        snprintf(req->message, sizeof req->message, "%s", limit_message(d->log->env, LIMIT_IDS_IN_MEMORY));
-        return ERR_LIMIT_REACHED;
+        return produce_fail(req, ERR_LIMIT_REACHED, "%s", limit_message(d->log->env, LIMIT_IDS_IN_MEMORY));
     default:
-        snprintf(req->message, sizeof req->message,
-                 "the partition's index of idempotency keys is incomplete; retry later");
-        return ERR_QUEUE_LOADING;
+        return produce_fail(req, ERR_QUEUE_LOADING,
+                            "the partition's index of idempotency keys is incomplete; retry later");
     }
 }
 

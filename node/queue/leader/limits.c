@@ -641,9 +641,8 @@ int limits_propose_move(struct served_queue *q, const struct state_entry *entry,
 {
     struct batch_header header;
     struct bytes verdicts = {0};
-    char reason[128];
     const bool is_screened = limits_are_set(q) && dead_letters_overflow(q) &&
-                             batch_validate(batch->data, batch->size, &header, reason, sizeof reason) == 0 &&
+                             batch_validate(batch->data, batch->size, &header, NULL) == 0 &&
                              screen_move(q, &header, batch, &verdicts) == header.record_count;
     /* The dead letters belong in the entry after the tied one, so the batch is counted afterwards. */
     q->limits->tied_header = is_screened ? &header : NULL;

@@ -370,16 +370,13 @@ static int validate(struct produce_req *req, const struct slice *batch, struct b
         .effort_bytes = DECOMPRESSED_BYTES_MAX,
     };
     struct validation v;
-    int status = validation_run(&v, batch, &options);
+    struct error error;
+    int status = validation_run(&v, batch, &options, &error);
     *header = v.header;
-    if (status == VALIDATION_GAVE_UP) {
-        snprintf(req->message, sizeof req->message,
-                 "a transient queue does not accept this compressed batch; send it uncompressed");
-        return ERR_UNSUPPORTED;
-    }
-    if (status != 0)
-        snprintf(req->message, sizeof req->message, "%s", v.reason);
-    return status;
+    if (status == VALIDATION_GAVE_UP)
+        return produce_fail(req, ERR_UNSUPPORTED,
+                            "a transient queue does not accept this compressed batch; send it uncompressed");
+    return status != 0 ? produce_fail_with(req, &error) : 0;
 }
 
 static int append_new(struct memory_log *m, struct produce_req *req, const struct slice *batch,
@@ -388,19 +385,19 @@ static int append_new(struct memory_log *m, struct produce_req *req, const struc
     if (check_space(m) != 0)
         trim(m);
     int status = check_space(m);
-    if (status != 0) {
-        snprintf(req->message, sizeof req->message, "the memory for transient queues is used up, and %s",
-                 status == ERR_READ_ONLY ? "the disk of the queue's node is full"
-                                         : "is being written to disk");
-        return status;
-    }
+    if (status != 0)
+        return produce_fail(req, status, "the memory for transient queues is used up, and %s",
+                            status == ERR_READ_ONLY ? "the disk of the queue's node is full"
+                                                    : "is being written to disk");
     const struct memory_log_budget *budget = m->options.budget;
     status = m->log.listener->admit(m->log.listener_data, req, header, batch);
-    if (status == 0 && budget->admit != NULL)
-        status = budget->admit(budget->admit_data, m->log.id, BATCH_ADDS, batch->size, req->message,
-                               sizeof req->message);
     if (status != 0)
         return status;
+    struct error error;
+    if (budget->admit != NULL &&
+        budget->admit(budget->admit_data, m->log.id, BATCH_ADDS, batch->size, &error) != 0)
+        return produce_fail_with(req, &error);
+
     const struct bytes *tied = m->log.listener->tied_entry(m->log.listener_data);
     if (tied != NULL)
         entry_propose(m, tied->data, tied->size);

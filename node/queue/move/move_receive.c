@@ -23,13 +23,12 @@ static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_i
 
 static bool is_valid(const Flotilla__QueueMove *move, const struct slice *batch, struct batch_header *header)
 {
-    char reason[128];
     struct batch_timestamps timestamps;
     return move->first_sequence > 0 && move->first_sequence < INT64_MAX && batch != NULL &&
-           batch_validate(batch->data, batch->size, header, reason, sizeof(reason)) == 0 &&
-           header->attributes == 0 && header->producer_id == -1 &&
+           batch_validate(batch->data, batch->size, header, NULL) == 0 && header->attributes == 0 &&
+           header->producer_id == -1 &&
            batch_validate_records(header, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE,
-                                  &timestamps, reason, sizeof(reason)) == 0;
+                                  &timestamps, NULL) == 0;
 }
 
 /* Returns a new reference to a batch with `count` of the records, from the index `first` on. */

@@ -8,7 +8,6 @@
 #include "node/partition/transactions.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
-#include <stdio.h>
 
 enum { WAIT_MS_MAX = 2000, STALL_MS = 1000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
 
@@ -42,8 +41,7 @@ static enum step decide(struct stream_index *x, int status, const char *message)
     struct admission *a = &x->admission;
     drop_screen(a);
     a->is_decided = true;
-    a->req->check_status = status;
-    snprintf(a->req->message, sizeof a->req->message, "%s", message);
+    a->req->check_status = produce_fail(a->req, status, "%s", message);
     return STEP_TAKEN;
 }
 

@@ -152,18 +152,18 @@ static bool affects_subject(const struct stream_record *r)
     return r->names_subject || r->rollup == ROLLUP_SUBJECT;
 }
 
-static int authorize_subject(const struct session *session, const char *subject, char *message, size_t size)
+static int authorize_subject(const struct session *session, const char *subject, struct error *error)
 {
     int status = authorize(session, ACL_WRITE, ACL_SUBJECT, subject);
     if (status != 0)
-        snprintf(message, size,
-                 "user '%s' may not write to subject '%s'; grant that, or change the routing key",
-                 session->user, subject);
+        error_set(error, status,
+                  "user '%s' may not write to subject '%s'; grant that, or change the routing key",
+                  session->user, subject);
     return status;
 }
 
 static int authorize_rollup_of_all(const struct session *session, const struct topic_meta *topic,
-                                   char *message, size_t size)
+                                   struct error *error)
 {
     struct subject_list list;
     int status = 0;
@@ -173,8 +173,9 @@ static int authorize_rollup_of_all(const struct session *session, const struct t
     for (size_t i = 0; i < list.count && status == 0; i++)
         status = subject_authorize_all(session, ACL_WRITE, list.patterns[i]);
     if (status != 0)
-        snprintf(message, size, "user '%s' may not roll up topic '%s', which needs write on all its subjects",
-                 session->user, topic->name);
+        error_set(error, status,
+                  "user '%s' may not roll up topic '%s', which needs write on all its subjects",
+                  session->user, topic->name);
     return status;
 }
 
@@ -183,14 +184,17 @@ int admission_authorize_subjects(const struct session *session, const struct top
                                  size_t message_size)
 {
     struct stream_record r;
+    struct error error;
     int status = 0;
     if (!guards_subjects(session, topic))
         return 0;
     stream_record_of(record, topic->name, &r);
     if (affects_subject(&r) && !is_captured)
-        status = authorize_subject(session, r.subject, message, message_size);
+        status = authorize_subject(session, r.subject, &error);
     if (status == 0 && r.rollup == ROLLUP_ALL)
-        status = authorize_rollup_of_all(session, topic, message, message_size);
+        status = authorize_rollup_of_all(session, topic, &error);
+    if (status != 0)
+        snprintf(message, message_size, "%s", error_describe(&error));
     return status;
 }
 
@@ -255,30 +259,26 @@ static bool filter_batch(struct header_check *check, const void *records, size_t
     return records_filter(records, size, filter_record, a, out);
 }
 
-static int authorize_batch(struct header_check *check, char *message, size_t size)
+static int authorize_batch(struct header_check *check, struct error *error)
 {
     const struct batch_admission *a = container_of(check, struct batch_admission, check);
     struct batch_subjects *s = a->subjects;
     int status = 0;
-    if (a->status != 0) {
-        snprintf(message, size, "%s", a->reason);
-        return a->status;
-    }
+    if (a->status != 0)
+        return error_set(error, a->status, "%s", a->reason);
     if (s == NULL)
         return 0;
-    if (s->count > BATCH_SUBJECTS_MAX) {
-        snprintf(message, size, "the batch names more than %d subjects; send smaller batches",
-                 BATCH_SUBJECTS_MAX);
-        status = ERR_TOO_LARGE;
-    }
+    if (s->count > BATCH_SUBJECTS_MAX)
+        status = error_set(error, ERR_TOO_LARGE,
+                           "the batch names more than %d subjects; send smaller batches", BATCH_SUBJECTS_MAX);
     const char *name = (const char *)s->names.data;
     for (size_t i = 0; i < s->count && status == 0; i++, name += strlen(name) + 1)
-        status = authorize_subject(&s->session, name, message, size);
+        status = authorize_subject(&s->session, name, error);
     bytes_close(&s->names); /* They can be much larger than the compressed batch that stays in flight. */
     if (status != 0 || !s->has_rollup_of_all)
         return status;
     const struct topic_meta *topic = metadata_topic(view_metadata(s->session.service), s->topic);
-    return authorize_rollup_of_all(&s->session, topic, message, size);
+    return authorize_rollup_of_all(&s->session, topic, error);
 }
 
 struct header_check *batch_admission_create(const struct session *session, const struct topic_meta *topic,

@@ -205,16 +205,17 @@ static void on_event(struct topic_watch *events)
 int pattern_watch_open(const struct session *session, const char *pattern, struct pattern_watch_owner owner,
                        struct pattern_watch **watch, char message[PATTERN_WATCH_MESSAGE_SIZE])
 {
-    char problem[160];
+    struct error invalid;
     struct fair_hold memory = {0};
     if (!session_take(session, POOL_CLIENT_STATE_BYTES, WATCH_BYTES, &memory)) {
         snprintf(message, PATTERN_WATCH_MESSAGE_SIZE, "%s",
                  session_pool_message(session, POOL_CLIENT_STATE_BYTES));
         return ERR_OVERLOADED;
     }
-    struct topic_regex *regex = topic_regex_create(pattern, problem, sizeof problem);
+    struct topic_regex *regex = topic_regex_create(pattern, &invalid);
     if (regex == NULL) {
-        snprintf(message, PATTERN_WATCH_MESSAGE_SIZE, "the pattern cannot be watched: %s", problem);
+        snprintf(message, PATTERN_WATCH_MESSAGE_SIZE, "the pattern cannot be watched: %s",
+                 error_describe(&invalid));
         fair_hold_close(&memory);
         return ERR_INVALID_ARGUMENT;
     }

@@ -70,7 +70,7 @@ static void on_committed(struct offsets_commit_req *commit, int status)
 {
     struct group_req *base = commit->data;
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
-    async_explain_text(&base->async, commit->message);
+    async_explain_text(&base->async, commit->error.message);
     if (req->classic_member != NULL && poller_error(req, status) != KAFKA_ERR_NONE) {
         req->classic_member->error = poller_error(req, status);
         req->accepted = false;

@@ -42,12 +42,13 @@ static const char *check_poll(const struct engine_poll *poll)
 /* Returns false, with a message, if the regular expression is invalid. */
 static bool check_regex(struct group_poll_req *req)
 {
-    char problem[160];
+    struct error invalid;
     if (req->poll.regex == NULL)
         return true;
-    struct topic_regex *regex = topic_regex_create(req->poll.regex, problem, sizeof(problem));
+    struct topic_regex *regex = topic_regex_create(req->poll.regex, &invalid);
     if (regex == NULL) {
-        async_explain(&req->read.base.async, "the regular expression is invalid: %s", problem);
+        async_explain(&req->read.base.async, "the regular expression is invalid: %s",
+                      error_describe(&invalid));
         return false;
     }
     topic_regex_destroy(regex);

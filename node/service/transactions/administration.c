@@ -148,12 +148,11 @@ static void match_ids(struct pace *pace)
 int transaction_search_open(const struct session *session, struct transaction_search *search,
                             const char *pattern)
 {
-    char problem[160];
     struct transaction_matcher *m = search->matcher = memory_alloc(sizeof(*m));
     *m = (struct transaction_matcher){.search = search,
                                       .env = session->service->env,
                                       .pace.owner = turn_owner_of(session->account),
-                                      .regex = topic_regex_create(pattern, problem, sizeof problem)};
+                                      .regex = topic_regex_create(pattern, NULL)};
     search->held_bytes = 0;
     int status = m->regex != NULL ? transactions_each(session, copy_view, m) : ERR_INVALID_ARGUMENT;
     if (status != 0)

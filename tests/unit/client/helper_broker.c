@@ -345,16 +345,15 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
     const uint8_t *payload = data + head->header_length;
     size_t size = frame_payload_size(head);
     struct batch_header h;
-    char reason[100];
     struct record_errors errors = {0};
     int verdict = 0;
 
     b->produce_requests++;
     struct batch_timestamps timestamps;
-    int rc = batch_validate(payload, size, &h, reason, sizeof(reason));
+    int rc = batch_validate(payload, size, &h, NULL);
     if (rc == 0 && batch_codec_of(&h) == BATCH_NONE)
         rc = batch_validate_records(&h, (const unsigned char *)payload + BATCH_HEADER_SIZE,
-                                    size - BATCH_HEADER_SIZE, &timestamps, reason, sizeof(reason));
+                                    size - BATCH_HEADER_SIZE, &timestamps, NULL);
     if (rc == 0 && b->on_produce != NULL)
         verdict = b->on_produce(b, request->partition, &h);
     if (rc == 0 && verdict >= 0 && b->violates != NULL)

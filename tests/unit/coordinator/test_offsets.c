@@ -119,8 +119,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
 {
     assert_int_equal(acks, ACKS_ALL);
     struct batch_header header;
-    char reason[100];
-    assert_int_equal(batch_validate(batch->data, batch->size, &header, reason, sizeof reason), 0);
+    assert_int_equal(batch_validate(batch->data, batch->size, &header, NULL), 0);
     req->cb = cb;
     if (p->holds) {
         hold(p, req, batch);
@@ -273,7 +272,7 @@ static void test_commit_beyond_limits_is_rejected(void **state)
     assert_int_equal(commit_one(p, long_group, one(1, 0, 1, "")), ERR_INVALID_GROUP);
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, long_metadata)), ERR_INVALID_ARGUMENT);
     assert_int_equal(commit(p, &c, "g", NULL, 0), ERR_INVALID_ARGUMENT);
-    assert_string_equal(c.req.message, "a commit must have 1 to 10000 offsets, but this one has 0");
+    assert_string_equal(c.req.error.message, "a commit must have 1 to 10000 offsets, but this one has 0");
     struct offset_commit *many = calloc(OFFSETS_COMMIT_MAX + 1, sizeof *many);
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX + 1), ERR_INVALID_ARGUMENT);
     assert_int_equal(p->batches, 0);

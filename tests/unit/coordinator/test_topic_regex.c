@@ -10,10 +10,10 @@
 
 static bool match(const char *text, const char *name)
 {
-    char problem[160];
-    struct topic_regex *r = topic_regex_create(text, problem, sizeof(problem));
+    struct error invalid;
+    struct topic_regex *r = topic_regex_create(text, &invalid);
     if (r == NULL)
-        fail_msg("%s: %s", text, problem);
+        fail_msg("%s: %s", text, invalid.message);
     bool result = topic_regex_matches(r, name);
     topic_regex_destroy(r);
     return result;
@@ -21,10 +21,10 @@ static bool match(const char *text, const char *name)
 
 static void assert_invalid(const char *text)
 {
-    char problem[160] = "";
-    if (topic_regex_create(text, problem, sizeof(problem)) != NULL)
+    struct error invalid = {0};
+    if (topic_regex_create(text, &invalid) != NULL)
         fail_msg("%s is accepted", text);
-    assert_true(problem[0] != '\0');
+    assert_true(invalid.message[0] != '\0');
 }
 
 static void test_regex_must_match_whole_name(void **state)

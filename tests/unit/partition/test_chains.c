@@ -69,11 +69,11 @@ static void test_name_check_reserves_nothing_if_election_loses_its_batch(void **
     assert_write(f, OTHER, 0, ERR_FENCED_PRODUCER, -1);
 }
 
-static int reject_batch(void *data, uint64_t group_id, enum batch_purpose effect, size_t size, char *message,
-                        size_t message_size)
+static int reject_batch(void *data, uint64_t group_id, enum batch_purpose effect, size_t size,
+                        struct error *error)
 {
-    (void)data, (void)group_id, (void)effect, (void)size, (void)message, (void)message_size;
-    return ERR_TOO_LARGE;
+    (void)data, (void)group_id, (void)effect, (void)size;
+    return error_set_code(error, ERR_TOO_LARGE);
 }
 
 static void test_batch_is_not_stored_under_the_ticket_of_a_rejected_one(void **state)

@@ -21,6 +21,7 @@ struct test {
     struct bytes payload; /* The records as they are sent, possibly compressed. */
     struct slice sent;
     struct validation result;
+    struct error error;
 };
 
 static int set_up(void **state)
@@ -107,7 +108,8 @@ static int send_payload(struct test *t, enum batch_codec codec)
     slice_unref(&t->result.recompressed);
     t->sent = slice_copy(batch.data, batch.size);
     bytes_close(&batch);
-    return validation_run(&t->result, &t->sent, &t->options);
+    error_clear(&t->error);
+    return validation_run(&t->result, &t->sent, &t->options, &t->error);
 }
 
 static int send_records(struct test *t, enum batch_codec codec)
@@ -122,7 +124,7 @@ static struct batch_header assert_stored(const struct test *t, enum batch_codec 
 {
     const struct slice *batch = t->result.recompressed.size > 0 ? &t->result.recompressed : &t->sent;
     struct batch_header header;
-    assert_int_equal(batch_validate(batch->data, batch->size, &header, NULL, 0), 0);
+    assert_int_equal(batch_validate(batch->data, batch->size, &header, NULL), 0);
     assert_int_equal(header.attributes, codec);
     assert_int_equal(header.size, t->result.header.size);
     assert_int_equal(header.record_count, t->header.record_count);
@@ -148,8 +150,8 @@ static struct batch_header assert_stored(const struct test *t, enum batch_codec 
 
 static void assert_reason(const struct test *t, const char *part)
 {
-    if (strstr(t->result.reason, part) == NULL)
-        fail_msg("no \"%s\" in \"%s\"", part, t->result.reason);
+    if (strstr(t->error.message, part) == NULL)
+        fail_msg("no \"%s\" in \"%s\"", part, t->error.message);
 }
 
 /* ---- the header ---- */
@@ -450,7 +452,7 @@ static void test_record_without_key_is_rejected_on_compacted_topic(void **state)
     configure(t, "cleanup.policy", "compact,delete");
     for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
         assert_int_equal(send_records(t, codec), ERR_INVALID_ARGUMENT);
-        assert_non_null(strstr(t->result.reason, "record 0 of the batch has no key"));
+        assert_non_null(strstr(t->error.message, "record 0 of the batch has no key"));
     }
     t->records.data[4] = 0; /* The key's length: an empty key is a key. */
     assert_int_equal(send_records(t, BATCH_NONE), 0);
@@ -572,7 +574,7 @@ static void test_batch_beyond_the_memory_of_a_job_is_rejected(void **state)
     assert_int_equal(send_records(t, BATCH_LZ4), ERR_TOO_LARGE);
     t->options.memory_bytes_max = SIZE;
     assert_int_equal(send_records(t, BATCH_ZSTD), ERR_TOO_LARGE);
-    assert_non_null(strstr(t->result.reason, "memory-bytes"));
+    assert_non_null(strstr(t->error.message, "memory-bytes"));
     t->options.is_from_client = false;
     assert_int_equal(send_records(t, BATCH_ZSTD), 0);
 }

@@ -34,11 +34,11 @@ int batch_check(const struct bytes *batch)
     struct batch_header header;
     struct batch_timestamps timestamps;
 
-    int rc = batch_validate(batch->data, batch->size, &header, NULL, 0);
+    int rc = batch_validate(batch->data, batch->size, &header, NULL);
     if (rc != 0 || batch_codec_of(&header) != BATCH_NONE)
         return rc;
     return batch_validate_records(&header, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE,
-                                  &timestamps, NULL, 0);
+                                  &timestamps, NULL);
 }
 
 int batch_walk(const struct bytes *batch)

@@ -31,11 +31,11 @@ static void test_builder_makes_valid_batch_with_each_codec(void **state)
 
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
         struct batch_header h;
-        char reason[100] = "";
+        struct error error = {0};
         bytes_clear(batch);
         batch_make(batch, (enum batch_codec)codec, 100);
-        assert_int_equal(batch_validate(batch->data, batch->size, &h, reason, sizeof(reason)), 0);
-        assert_string_equal(reason, "");
+        assert_int_equal(batch_validate(batch->data, batch->size, &h, &error), 0);
+        assert_string_equal(error.message, "");
         assert_int_equal(batch_codec_of(&h), codec);
         assert_int_equal(h.record_count, 100);
         assert_int_equal(h.last_offset_delta, 99);
@@ -76,7 +76,7 @@ static void test_builder_appends_valid_batch_after_reset(void **state)
         for (int i = 0; i < 10 + round; i++)
             batch_builder_add(&b, 5000 * (round + 1), NULL, 0, "vvvvvvvvvvvvvvvvvvvvvvvv", 24, NULL, 0);
         assert_int_equal(batch_builder_finish(&b, &options, batch), 0);
-        assert_int_equal(batch_validate(batch->data + start, batch->size - start, &h, NULL, 0), 0);
+        assert_int_equal(batch_validate(batch->data + start, batch->size - start, &h, NULL), 0);
         assert_int_equal(h.record_count, 10 + round);
         assert_int_equal(h.base_timestamp_ms, 5000 * (round + 1));
         assert_int_equal(h.producer_id, 77);
@@ -164,7 +164,7 @@ static void test_truncation_at_any_byte_is_detected(void **state)
         /* Use an exactly sized copy, so a sanitizer detects any read past the end. */
         unsigned char *copy = malloc(size + 1);
         memcpy(copy + 1, batch->data, size);
-        assert_int_equal(batch_validate(copy + 1, size, &h, NULL, 0), ERR_CORRUPT);
+        assert_int_equal(batch_validate(copy + 1, size, &h, NULL), ERR_CORRUPT);
         assert_int_equal(batch_reader_init(&r, copy + 1, size, BATCH_TEST_MAX), ERR_CORRUPT);
         free(copy);
     }
@@ -202,7 +202,7 @@ static void assert_rejected(struct bytes *batch, size_t at, size_t width, uint64
 {
     struct bytes copy;
     struct batch_header h;
-    char reason[100] = "";
+    struct error error = {0};
 
     bytes_init(&copy);
     bytes_append(&copy, batch->data, batch->size);
@@ -213,11 +213,8 @@ static void assert_rejected(struct bytes *batch, size_t at, size_t width, uint64
     else
         store_be64(copy.data + at, value);
     batch_reseal(&copy);
-    assert_int_equal(batch_validate(copy.data, copy.size, &h, reason, sizeof(reason)), ERR_INVALID_ARGUMENT);
-    assert_string_equal(reason, expected_reason);
-    char short_reason[5] = "";
-    batch_validate(copy.data, copy.size, &h, short_reason, sizeof(short_reason));
-    assert_int_equal(strlen(short_reason), 4);
+    assert_int_equal(batch_validate(copy.data, copy.size, &h, &error), ERR_INVALID_ARGUMENT);
+    assert_string_equal(error.message, expected_reason);
     bytes_close(&copy);
 }
 
@@ -284,7 +281,7 @@ static void test_setting_offset_and_epoch_keeps_crc_valid(void **state)
 
     batch_make(batch, BATCH_LZ4, 50);
     batch_stamp(batch->data, 123456789012, 7);
-    assert_int_equal(batch_validate(batch->data, batch->size, &h, NULL, 0), 0);
+    assert_int_equal(batch_validate(batch->data, batch->size, &h, NULL), 0);
     assert_int_equal(h.base_offset, 123456789012);
     assert_int_equal(h.leader_epoch, 7);
     assert_int_equal(batch_next_offset(&h), 123456789062);

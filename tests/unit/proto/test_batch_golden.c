@@ -102,7 +102,7 @@ static void assert_golden(const char *name, enum batch_codec codec, int count)
 
     bytes_init(&batch);
     golden_read(name, &batch);
-    assert_int_equal(batch_validate(batch.data, batch.size, &h, NULL, 0), 0);
+    assert_int_equal(batch_validate(batch.data, batch.size, &h, NULL), 0);
     assert_int_equal(batch_codec_of(&h), codec);
     if (codec != BATCH_NONE)
         assert_portable(&batch, codec);

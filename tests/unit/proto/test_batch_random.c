@@ -70,7 +70,7 @@ static void assert_batch_is(const struct bytes *batch, const struct sample *samp
     struct batch_reader r;
     struct record record;
 
-    assert_int_equal(batch_validate(batch->data, batch->size, &h, NULL, 0), 0);
+    assert_int_equal(batch_validate(batch->data, batch->size, &h, NULL), 0);
     assert_int_equal(h.record_count, count);
     assert_int_equal(batch_reader_init(&r, batch->data, batch->size, BATCH_TEST_MAX), 0);
     for (int i = 0; i < count; i++) {

@@ -137,13 +137,12 @@ static int admit(struct bytes *encoded, bool is_copy)
     const struct topic_meta topic = {0};
     struct header_check *check = batch_admission_create(&sessions[leader], &topic, is_copy);
     struct bytes records = {0};
-    char message[160];
     if (check->filter(check, encoded->data + BATCH_HEADER_SIZE, encoded->size - BATCH_HEADER_SIZE,
                       &records)) {
         encoded->size = BATCH_HEADER_SIZE;
         bytes_append(encoded, records.data, records.size);
     }
-    int status = check->authorize(check, message, sizeof message);
+    int status = check->authorize(check, NULL);
     batch_admission_destroy(check);
     bytes_close(&records);
     return status;

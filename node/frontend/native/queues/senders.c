@@ -268,24 +268,21 @@ static uint64_t count_routed(const Flotilla__Queues__SendRequest *m)
 }
 
 /* Returns 0 if the payload is a valid, uncompressed batch of `count` records. */
-static int check_batch(struct slice payload, uint64_t count, char *reason, size_t reason_size)
+static int check_batch(struct slice payload, uint64_t count, struct error *error)
 {
     struct batch_header header;
     struct batch_timestamps timestamps;
-    if (payload.size > QUEUE_SEND_MAX_BYTES || count > QUEUE_SEND_MAX_MESSAGES) {
-        snprintf(reason, reason_size, "a request may have at most %d messages and %d bytes",
-                 QUEUE_SEND_MAX_MESSAGES, QUEUE_SEND_MAX_BYTES);
-        return ERR_TOO_LARGE;
-    }
-    int rv = batch_validate(payload.data, payload.size, &header, reason, reason_size);
+    if (payload.size > QUEUE_SEND_MAX_BYTES || count > QUEUE_SEND_MAX_MESSAGES)
+        return error_set(error, ERR_TOO_LARGE, "a request may have at most %d messages and %d bytes",
+                         QUEUE_SEND_MAX_MESSAGES, QUEUE_SEND_MAX_BYTES);
+    int rv = batch_validate(payload.data, payload.size, &header, error);
     if (rv != 0)
         return rv;
-    if (batch_codec_of(&header) != BATCH_NONE || (uint64_t)header.record_count != count) {
-        snprintf(reason, reason_size, "the batch must be uncompressed, with a valid route for each record");
-        return ERR_INVALID_ARGUMENT;
-    }
+    if (batch_codec_of(&header) != BATCH_NONE || (uint64_t)header.record_count != count)
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the batch must be uncompressed, with a valid route for each record");
     return batch_validate_records(&header, payload.data + BATCH_HEADER_SIZE, payload.size - BATCH_HEADER_SIZE,
-                                  &timestamps, reason, reason_size);
+                                  &timestamps, error);
 }
 
 static void add_send(struct sender *s, struct request *r, uint32_t count)
@@ -303,7 +300,7 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
     const Flotilla__Queues__SendRequest *m = (const Flotilla__Queues__SendRequest *)message;
     struct native_connection *c = native_connection_of(r->connection);
     struct sender *s = find(c, m->sender);
-    char reason[256];
+    struct error error;
     if (m->close) {
         if (s != NULL)
             close_sender(s);
@@ -312,9 +309,9 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
     }
     struct fair_hold memory = {0};
     uint64_t count = count_routed(m);
-    int rv = check_batch(r->payload, count, reason, sizeof(reason));
+    int rv = check_batch(r->payload, count, &error);
     if (rv != 0)
-        request_fail(r, rv, reason);
+        request_fail(r, rv, error_describe(&error));
     else if (batch_count_headers(r->payload.data, r->payload.size) > QUEUE_SEND_MAX_HEADERS)
         request_fail(r, ERR_TOO_LARGE, "the messages of one request have too many headers");
     else if (strlen(m->vhost) > QUEUE_NAME_MAX)

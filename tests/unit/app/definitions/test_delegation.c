@@ -356,9 +356,8 @@ static void test_denied_topic_is_not_granted_through_an_attached_queue(void **st
 
 static int store(const char *topic, size_t bytes)
 {
-    char message[256];
     return storage_quota_admit(admin.service, metadata_topic(metadata(), topic)->partitions[0].raft_group_id,
-                               BATCH_ADDS, bytes, message, sizeof(message));
+                               BATCH_ADDS, bytes, NULL);
 }
 
 static void test_users_of_a_scope_have_one_quota_and_one_share(void **state)

@@ -500,12 +500,11 @@ static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
 
 static int rejection;
 
-static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
-                        size_t message_size)
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        struct error *error)
 {
     (void)data, (void)log_id, (void)purpose, (void)size;
-    snprintf(message, message_size, "%s", rejection != 0 ? "the reason" : "");
-    return rejection;
+    return rejection != 0 ? error_set(error, rejection, "the reason") : 0;
 }
 
 static void publish_with_rejection(int status)

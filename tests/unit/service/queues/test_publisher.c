@@ -481,12 +481,11 @@ static void test_inbox_at_limit_on_definitions_is_retried_with_pauses(void **sta
 
 static int rejection;
 
-static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
-                        size_t message_size)
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        struct error *error)
 {
     (void)data, (void)log_id, (void)purpose, (void)size;
-    snprintf(message, message_size, "%s", rejection != 0 ? "limit and remedy" : "");
-    return rejection;
+    return rejection != 0 ? error_set(error, rejection, "limit and remedy") : 0;
 }
 
 static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **state)

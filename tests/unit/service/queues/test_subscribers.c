@@ -182,11 +182,11 @@ static void test_policy_of_a_subscriber_fails_only_a_direct_send(void **state)
 static int rejection;
 static uint64_t rejecting_log, other_rejecting_log;
 
-static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *text,
-                        size_t text_size)
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        struct error *error)
 {
-    (void)data, (void)purpose, (void)size, (void)text, (void)text_size;
-    return log_id == rejecting_log || log_id == other_rejecting_log ? rejection : 0;
+    (void)data, (void)purpose, (void)size;
+    return log_id == rejecting_log || log_id == other_rejecting_log ? error_set_code(error, rejection) : 0;
 }
 
 static void test_each_final_error_of_a_leader_is_counted_or_reported(void **state)

@@ -59,12 +59,11 @@ static void test_message_fails_if_the_topic_discards_new_ones(void **state)
     expect_stored(1);
 }
 
-static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size, char *message,
-                        size_t message_size)
+static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        struct error *error)
 {
     (void)data, (void)log_id, (void)purpose, (void)size;
-    snprintf(message, message_size, "limit and remedy");
-    return ERR_OVERLOADED;
+    return error_set(error, ERR_OVERLOADED, "limit and remedy");
 }
 
 static void test_stalled_leader_fails_all_pending_messages(void **state)
