@@ -2,8 +2,8 @@
 #include "node/api/call.h"
 #include "node/api/conversion.h"
 #include "node/api/decoding.h"
+#include "node/api/gather.h"
 #include "node/api/operations.h"
-#include "node/api/operations/offsets.h"
 #include "node/api/problem.h"
 #include "node/api/times.h"
 #include "node/base/assert.h"
@@ -111,7 +111,7 @@ static bool reads_messages_immediately(const struct api_call *call)
  * cannot be dropped under overload. */
 static bool moves_positions(const struct api_call *call)
 {
-    return !call->is_relayed && call->operation->result == position_result_fields;
+    return !call->is_relayed && call->operation->moves_positions;
 }
 
 static void on_memory_taken(void *data)
@@ -187,6 +187,11 @@ int64_t api_integer(const struct api_call *call, const char *name, int64_t fallb
 bool api_boolean(const struct api_call *call, const char *name)
 {
     return json_is_true(json_object_get(call->arguments, name));
+}
+
+const char *api_vhost(const struct api_call *call)
+{
+    return api_string(call, "vhost", VHOST_DEFAULT);
 }
 
 /* ---- ending a call ---- */

@@ -48,6 +48,7 @@ struct api_operation {
     /* True if a POST may be repeated after a lost response. All other methods may. */
     bool is_idempotent;
     bool is_read; /* True if a POST changes nothing. It may then be repeated too. */
+    bool moves_positions; /* True if it moves the offsets of a group, or the starts of partitions. */
     enum api_gate gate;
     /* The error by which a repeated call shows that its first attempt has succeeded, or 0. */
     int error_if_done;
@@ -111,6 +112,8 @@ json_t *api_keep(struct api_call *call, json_t *value);
 const char *api_string(const struct api_call *call, const char *name, const char *fallback);
 int64_t api_integer(const struct api_call *call, const char *name, int64_t fallback);
 bool api_boolean(const struct api_call *call, const char *name);
+/* Returns the argument "vhost", or the default virtual host. */
+const char *api_vhost(const struct api_call *call);
 
 /* ---- ending a call. Each of these frees it. ---- */
 

@@ -1,7 +1,6 @@
 /* Passes the messages of a result through the decoder; see decoding.h. */
 #include "node/api/decoding.h"
 #include "node/api/operations.h"
-#include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/schemas/decoder.h"
 #include "proto/contract.h"

@@ -1,6 +1,5 @@
 /* Lists the operations; see operations.h. */
 #include "node/api/operations.h"
-#include "node/api/operations/policies.h"
 #include "proto/util/nearest.h"
 #include <stdio.h>
 #include <string.h>

@@ -17,7 +17,7 @@ extern const struct api_operation offset_operations[], group_operations[], trans
 extern const struct api_operation request_operations[];
 extern const struct api_operation consumer_operations[];
 extern const struct api_operation restore_operations[];
-extern const struct api_operation redrive_operations[], policy_operations[];
+extern const struct api_operation redrive_operations[], policy_operations[], preview_operations[];
 extern const struct api_operation clone_operations[], loss_operations[];
 extern const struct api_operation permission_operations[], role_operations[];
 extern const struct api_operation user_operations[], acl_operations[], quota_operations[],

@@ -7,13 +7,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 allowed=(
     # These count the values, or charge the memory.
-    'api/definitions/rabbitmq/format_read' 'frontend/(common/api/router|http/auth|native/call)'
+    'api/definitions/rabbitmq_read' 'frontend/(common/api/router|http/auth|native/call)'
     'frontend/(nats/(handshake|jetstream/requests/request)|sqs/(call/input|sns/publish))'
     # These limit the size of the text, and release the result before they wait.
     'api/definitions/file_read' 'frontend/nats/jetstream/consumers/wire' 'security/(access_policy|jwt)'
     'selector/filter_policy'
     # A node has written the text, or has checked it before it was stored.
-    'api/(call|definitions/(execute|file_write|plan_prune|plan_rules|rabbitmq/format_write))' 'monitor/events'
+    'api/(call|definitions/(execute|file_write|plan_prune|plan_rules|rabbitmq_write))' 'monitor/events'
     'frontend/(common/api/api|http/registry/confluent|management/management|sqs/call/permissions)'
     'frontend/nats/jetstream/(consumers/config|consumers/config_check|streams/config)'
     'bucket/credentials' 'security/oidc' # The operator has chosen the server.

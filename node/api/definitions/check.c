@@ -2,8 +2,8 @@
 
 #include "node/api/definitions/managed.h"
 #include "node/api/definitions/policies.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
 #include "node/api/definitions/schemas.h"
+#include "node/api/permissions/permissions.h"
 #include "node/security/acl_table.h"
 #include "node/security/names.h"
 #include "node/selector/selector.h"

@@ -1,8 +1,8 @@
 /* Turns a YAML document into definitions. */
 #include "node/api/definitions/file.h"
 
-#include "node/api/definitions/rabbitmq/format.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/definitions/rabbitmq.h"
+#include "node/api/permissions/permissions.h"
 #include "proto/amqp/json.h"
 #include "proto/queue/settings.h"
 #include "proto/util/memory.h"

@@ -4,7 +4,7 @@
 #include "node/api/definitions/schemas.h"
 
 #include "node/api/definitions/managed.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
 #include "proto/queue/message.h"
 #include "proto/queue/settings.h"
 #include "proto/queue/virtual_topic.h"

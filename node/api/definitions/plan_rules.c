@@ -2,7 +2,7 @@
  * with the present ACLs, but a step that sets or ends a permission changes those too. */
 #include "node/api/definitions/job.h"
 
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
 #include "node/service/access/imported_users.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

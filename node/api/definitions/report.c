@@ -3,7 +3,7 @@
 #include "node/api/definitions/file.h"
 #include "node/api/definitions/job.h"
 #include "node/api/definitions/policies.h"
-#include "node/api/definitions/rabbitmq/format.h"
+#include "node/api/definitions/rabbitmq.h"
 #include "node/api/definitions/schemas.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"

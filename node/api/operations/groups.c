@@ -1,5 +1,5 @@
 /* The operations on consumer groups. Those on one group run on its coordinator. */
-#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
 #include "node/monitor/consumer_lag.h"
@@ -365,7 +365,7 @@ struct describing {
      * the `row` and the `lag` of each of its partitions. */
     json_t *share_lags;
     json_t *dropped_topics; /* Its keys are the names of those that have no lag. */
-    bool is_partial; /* True if the group subscribes to more partitions than a response may have. */
+    bool is_partial;        /* True if the group subscribes to more partitions than a response may have. */
 };
 
 /* Returns false if there are too many partitions. */
@@ -659,11 +659,11 @@ const struct api_operation group_operations[] = {
      .error_if_done = ERR_UNKNOWN_GROUP, .run = delete_group},
     {"resetGroup", "POST", "/v1/groups/{group}/reset", "Move the offsets of a group without members",
      "read on the group and on its topics", .parameters = group_parameter, .body = reset_fields,
-     .result = position_result_fields, .is_idempotent = true, .run = reset_group},
+     .result = position_result_fields, .moves_positions = true, .is_idempotent = true, .run = reset_group},
     {"shiftGroup", "POST", "/v1/groups/{group}/shift",
      "Move the offsets of a group without members by a distance", "read on the group and on its topics",
      .parameters = group_parameter, .body = shift_fields, .result = position_result_fields,
-     .run = plan_reset},
+     .moves_positions = true, .run = plan_reset},
     {"removeGroupMember", "DELETE", "/v1/groups/{group}/members/{instance}",
      "Remove a static member without waiting for its session timeout", "read on the group",
      .parameters = (const struct field[]){GROUP_PARAMETER,

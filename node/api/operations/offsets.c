@@ -349,6 +349,6 @@ const struct api_operation offset_operations[] = {
     {"trimTopic", "POST", "/v1/topics/{topic}/trim", "Delete the records before an offset or a time",
      "delete on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
      .body = (const struct field[]){POSITION_FIELDS, {0}}, .result = position_result_fields,
-     .is_idempotent = true, .run = trim_topic},
+     .moves_positions = true, .is_idempotent = true, .run = trim_topic},
     {0},
 };

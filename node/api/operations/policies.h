@@ -21,6 +21,4 @@ void api_set_queue_policies(json_t *item, const struct queue_meta *q);
 /* Sets that field, and adds the values of the policies to the item's "effective_settings". */
 void api_set_setting_sources(json_t *item, const struct queue_meta *q);
 
-extern const struct api_operation preview_operations[];
-
 #endif

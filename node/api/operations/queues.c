@@ -1,8 +1,8 @@
 /* The operations on virtual hosts and queues. */
 #include "node/api/operations/queues.h"
 #include "node/api/management.h"
-#include "node/api/operations/browse/figures.h"
-#include "node/api/operations/browse/history.h"
+#include "node/api/operations/figures.h"
+#include "node/api/operations/history.h"
 #include "node/api/operations/policies.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
@@ -17,11 +17,6 @@
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
 const struct field created_fields[] = {BOOLEAN("created", REQUIRED, "False if it existed already."), {0}};
-
-const char *api_vhost(const struct api_call *call)
-{
-    return api_string(call, "vhost", VHOST_DEFAULT);
-}
 
 struct definition_req *api_definition_req(struct api_call *call)
 {

@@ -12,7 +12,6 @@
 
 extern const struct field queue_parameters[], exchange_parameters[], created_fields[], binding_fields[];
 
-const char *api_vhost(const struct api_call *call);
 /* These return a request whose `data` is the call, and which lives as long as the call. */
 struct definition_req *api_definition_req(struct api_call *call);
 struct inspect_req *api_inspect_req(struct api_call *call);

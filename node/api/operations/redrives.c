@@ -1,7 +1,7 @@
 /* The operations that start, describe and cancel redrives, and the edit of a dead letter. */
 #include "node/api/operations/redrives.h"
 #include "node/api/gather.h"
-#include "node/api/operations/browse/selection.h"
+#include "node/api/operations/selection.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/move_tasks/edit.h"

@@ -1,5 +1,5 @@
 /* The routes of queues, with their counts and rates. */
-#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/figures.h"
 #include "node/api/values.h"
 #include "node/frontend/management/resources.h"
 #include "node/monitor/objects.h"

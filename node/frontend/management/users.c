@@ -1,7 +1,7 @@
 /* The routes of users, their permissions and their topic permissions. */
 #include "node/api/definitions/definitions.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
-#include "node/api/definitions/rabbitmq/translate.h"
+#include "node/api/definitions/rabbitmq_translate.h"
+#include "node/api/permissions/permissions.h"
 #include "node/frontend/management/routes.h"
 #include "proto/security/scram.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Compares the ACLs for RabbitMQ's permissions with PCRE, which is what RabbitMQ evaluates. */
 #define PCRE2_CODE_UNIT_WIDTH 8
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
 #include "tests/unit/seed.h"
 #include <pcre2.h>
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 #include "client/cli/migrate/kafka/state.h"
 #include "client/cli/migrate/rabbitmq/content.h"
 #include "client/cli/migrate/rabbitmq/effective.h"
-#include "node/api/definitions/rabbitmq/translate.h"
+#include "node/api/definitions/rabbitmq_translate.h"
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/amqp/policy.h"
 #include <setjmp.h>

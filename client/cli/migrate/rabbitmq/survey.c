@@ -4,7 +4,7 @@
 #include "client/cli/migrate/rabbitmq/content.h"
 #include "client/cli/migrate/rabbitmq/guard.h"
 #include "client/cli/migrate/report.h"
-#include "node/api/definitions/rabbitmq/translate.h"
+#include "node/api/definitions/rabbitmq_translate.h"
 #include "proto/amqp/default_type.h"
 #include "proto/util/memory.h"
 #include <curl/curl.h>

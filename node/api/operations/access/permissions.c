@@ -1,5 +1,5 @@
 /* The operations on permissions in RabbitMQ's form, each of which stands for a set of ACLs. */
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
 #include "node/api/operations.h"
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"

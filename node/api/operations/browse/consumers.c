@@ -2,7 +2,7 @@
  * by the ids of their holders, and then every node reports the clients behind its ids. A *key* is such an id
  * as text. A lease whose key no node reports has an unknown client. */
 #include "node/api/operations/browse/consumers.h"
-#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/figures.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
 #include "node/service/metadata_view.h"

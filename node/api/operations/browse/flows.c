@@ -1,6 +1,6 @@
 /* The graph of what flows from exchanges and topics to queues and groups. */
-#include "node/api/operations/browse/figures.h"
-#include "node/api/operations/browse/history.h"
+#include "node/api/operations/figures.h"
+#include "node/api/operations/history.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/groups/positions.h"

@@ -4,8 +4,8 @@
 #include "node/api/operations/browse/consumers.h"
 #include "node/api/operations/browse/dead_letters.h"
 #include "node/api/operations/browse/message_search.h"
-#include "node/api/operations/browse/selection.h"
 #include "node/api/operations/browse/tail.h"
+#include "node/api/operations/selection.h"
 #include "node/api/values.h"
 #include "node/env/sabotage.h"
 #include <inttypes.h>

@@ -4,9 +4,9 @@
  * only state between calls is the event id, which holds the next offset of each log:
  * QUEUE_TAG,PARTITION:OFFSET,PARTITION:OFFSET... A step that reaches the end of a log names the next one, so
  * the stream also finds the partitions and the inbox that are added later. */
-#include "node/api/operations/browse/message_search.h"
-#include "node/api/operations/browse/selection.h"
 #include "node/api/operations/browse/tail.h"
+#include "node/api/operations/browse/message_search.h"
+#include "node/api/operations/selection.h"
 #include "node/api/values.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"

@@ -1,6 +1,6 @@
 /* Lists the readers of a topic; see readers.h. */
-#include "node/api/operations/browse/figures.h"
-#include "node/api/operations/browse/readers.h"
+#include "node/api/operations/readers.h"
+#include "node/api/operations/figures.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/groups/positions.h"

@@ -1,6 +1,6 @@
 /* The operations on the history of one topic, queue or consumer group. */
-#include "node/api/operations/browse/history.h"
-#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/history.h"
+#include "node/api/operations/figures.h"
 #include "node/api/operations/queues.h"
 #include "node/api/operations/topics.h"
 #include "node/api/times.h"

@@ -1,5 +1,5 @@
 /* Collects the figures of topics, groups and queues; see figures.h. */
-#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"

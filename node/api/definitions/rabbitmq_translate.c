@@ -1,7 +1,7 @@
-/* From definitions.json to a document of definitions; see translate.h. */
-#include "node/api/definitions/rabbitmq/translate.h"
+/* From definitions.json to a document of definitions; see rabbitmq_translate.h. */
+#include "node/api/definitions/rabbitmq_translate.h"
 #include "node/api/definitions/definitions.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
 #include "node/security/names.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/amqp/conditions.h"

@@ -1,6 +1,6 @@
 /* The samples of topics, queues and consumer groups, as JSON. */
-#ifndef API_OPERATIONS_BROWSE_HISTORY_H
-#define API_OPERATIONS_BROWSE_HISTORY_H
+#ifndef API_OPERATIONS_HISTORY_H
+#define API_OPERATIONS_HISTORY_H
 
 #include "node/api/call.h"
 

@@ -1,6 +1,6 @@
 /* Adds the consumer groups and the queues that read a topic to its description. */
-#ifndef API_OPERATIONS_BROWSE_READERS_H
-#define API_OPERATIONS_BROWSE_READERS_H
+#ifndef API_OPERATIONS_READERS_H
+#define API_OPERATIONS_READERS_H
 
 #include "node/api/gather.h"
 #include "node/service/metadata_view.h"

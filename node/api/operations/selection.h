@@ -1,7 +1,7 @@
 /* The arguments that select the messages of a queue, for browsing, counting, discarding and redriving. A
  * message must meet all conditions. */
-#ifndef API_OPERATIONS_BROWSE_SELECTION_H
-#define API_OPERATIONS_BROWSE_SELECTION_H
+#ifndef API_OPERATIONS_SELECTION_H
+#define API_OPERATIONS_SELECTION_H
 
 #include "node/api/operations/queues.h"
 #include "node/selector/selector.h"

@@ -1,7 +1,7 @@
 /* The operations that plan, apply and export a document of definitions. node/api/definitions/ does the work.
  */
-#include "node/api/definitions/job.h"
 #include "node/api/operations.h"
+#include "node/api/definitions/job.h"
 #include "node/api/problem.h"
 
 #define PLANNING_STAGES                                                                                      \

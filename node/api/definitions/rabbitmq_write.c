@@ -1,9 +1,9 @@
 /* Writes a cluster's definitions in RabbitMQ's format. */
 #include "node/api/definitions/check.h"
 #include "node/api/definitions/policies.h"
-#include "node/api/definitions/rabbitmq/format.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
-#include "node/api/definitions/rabbitmq/translate.h"
+#include "node/api/definitions/rabbitmq.h"
+#include "node/api/definitions/rabbitmq_translate.h"
+#include "node/api/permissions/permissions.h"
 #include "proto/amqp/conditions.h"
 #include "proto/amqp/json.h"
 #include "proto/amqp/policy.h"

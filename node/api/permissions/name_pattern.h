@@ -2,8 +2,8 @@
  *
  * Invariant: the expression matches every name that the result selects. RabbitMQ searches with PCRE, bytewise
  * and without options, and removes line feeds from names, so names with one are not considered. */
-#ifndef API_DEFINITIONS_RABBITMQ_NAME_PATTERN_H
-#define API_DEFINITIONS_RABBITMQ_NAME_PATTERN_H
+#ifndef API_PERMISSIONS_NAME_PATTERN_H
+#define API_PERMISSIONS_NAME_PATTERN_H
 
 #include "proto/security/acl.h"
 

@@ -5,8 +5,8 @@
  *     {"vhost", "configure", "write", "read"}   the rights in a virtual host
  *     {"vhost", "exchange", "write", "read"}    a topic permission
  *     {"tags": [...]}                           the user's tags */
-#ifndef API_DEFINITIONS_RABBITMQ_PERMISSIONS_H
-#define API_DEFINITIONS_RABBITMQ_PERMISSIONS_H
+#ifndef API_PERMISSIONS_PERMISSIONS_H
+#define API_PERMISSIONS_PERMISSIONS_H
 
 #include "node/service/access/imported_users.h"
 #include <jansson.h>

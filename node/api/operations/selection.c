@@ -1,5 +1,5 @@
 /* Turns the arguments of a selection into a selector; see selection.h. */
-#include "node/api/operations/browse/selection.h"
+#include "node/api/operations/selection.h"
 #include "node/service/data/search.h"
 #include "proto/queue/death.h"
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Adds figures from the leaders to topics, groups and queues. A figure that is not available soon is omitted,
  * so that a list stays usable during a failure. The callbacks may run before the functions return. */
-#ifndef API_OPERATIONS_BROWSE_FIGURES_H
-#define API_OPERATIONS_BROWSE_FIGURES_H
+#ifndef API_OPERATIONS_FIGURES_H
+#define API_OPERATIONS_FIGURES_H
 
 #include "node/api/gather.h"
 #include "node/service/queues/inspect/inspect.h"

@@ -1,6 +1,6 @@
 /* Recognizes and translates the text of a definitions.json, and summarizes the report. */
-#include "node/api/definitions/rabbitmq/format.h"
-#include "node/api/definitions/rabbitmq/translate.h"
+#include "node/api/definitions/rabbitmq.h"
+#include "node/api/definitions/rabbitmq_translate.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <ctype.h>

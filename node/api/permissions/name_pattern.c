@@ -2,7 +2,7 @@
  * such paths to a new one. Leaving a path out only narrows the result, so that is the remedy for whatever
  * names and prefixes cannot express. Syntax that is not understood ends the translation, because it may
  * change the meaning of the rest. */
-#include "node/api/definitions/rabbitmq/name_pattern.h"
+#include "node/api/permissions/name_pattern.h"
 #include <ctype.h>
 #include <stdint.h>
 #include <string.h>

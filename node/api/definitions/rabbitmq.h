@@ -1,6 +1,6 @@
 /* Connects RabbitMQ's format with the sets of definitions. */
-#ifndef API_DEFINITIONS_RABBITMQ_FORMAT_H
-#define API_DEFINITIONS_RABBITMQ_FORMAT_H
+#ifndef API_DEFINITIONS_RABBITMQ_H
+#define API_DEFINITIONS_RABBITMQ_H
 
 #include "node/api/definitions/definitions.h"
 

@@ -1,6 +1,6 @@
 /* From RabbitMQ's permissions to ACLs; see permissions.h. */
-#include "node/api/definitions/rabbitmq/name_pattern.h"
-#include "node/api/definitions/rabbitmq/permissions.h"
+#include "node/api/permissions/permissions.h"
+#include "node/api/permissions/name_pattern.h"
 #include "node/security/names.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
