@@ -2,6 +2,7 @@
 #include "node/monitor/alert.h"
 #include "node/base/metrics.h"
 #include "node/cluster/health.h"
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -62,8 +63,7 @@ static const struct alert_rule rules[] = {
      "QUEUE`. Delete the queue if it is abandoned."},
     {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers before retention deletes unread records, or run `flotilla group delete GROUP` "
-     "if the group is abandoned. A group readers:NODE:TOPIC is the slowest reader on that node: speed it up "
-     "or close it."},
+     "if the group is abandoned."},
     {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
      "Find the consumer with `flotilla group describe GROUP`, and read its log or restart it. If the alert "
      "names a producer, find its id with `flotilla transaction list`, and abort that transaction."},
@@ -237,10 +237,29 @@ static const char *write_arguments(const struct alert *alert, char arguments[ALE
     return "QUEUE";
 }
 
+/* Returns true for the name readers:NODE:TOPIC, under which stream_readers_each_position reports a lag. */
+static bool is_about_readers(const struct alert *alert)
+{
+    static const char prefix[] = "readers:";
+    return alert->rule->scope == ALERT_ON_GROUP && strncmp(alert->name, prefix, strlen(prefix)) == 0 &&
+           isdigit((unsigned char)alert->name[strlen(prefix)]);
+}
+
+static const char *advice_of(const struct alert *alert)
+{
+    if (!is_about_readers(alert))
+        return alert_rule_advice(alert->rule);
+
+    return "This is not a consumer group: a Pulsar reader or an AMQP stream consumer is falling behind. The "
+           "name "
+           "gives the node to which it is connected, and the topic that it reads. Make that client faster or "
+           "close it, before retention deletes records that it has not read.";
+}
+
 static void set_advice(json_t *object, const struct alert *alert)
 {
     char arguments[ALERT_SUBJECT_SIZE], advice[ADVICE_SIZE];
-    const char *word = write_arguments(alert, arguments), *rest = alert_rule_advice(alert->rule);
+    const char *word = write_arguments(alert, arguments), *rest = advice_of(alert);
     bool is_in_command = false;
     size_t size = 0;
     while (*rest != '\0' && size + sizeof(arguments) < sizeof(advice)) {

@@ -93,6 +93,25 @@ static void test_node_alert_fires_although_queues_exceed_the_limit(void **state)
     json_decref(alert);
 }
 
+static bool advice_has(const char *group, const char *text)
+{
+    struct alert alert = {.rule = alert_rule_find("group_backlog")};
+    strcpy(alert.name, group);
+    json_t *object = alert_to_json(&alert);
+    bool has_text = strstr(json_string_value(json_object_get(object, "advice")), text) != NULL;
+    json_decref(object);
+    return has_text;
+}
+
+static void test_lag_alert_mentions_readers_only_if_it_is_about_them(void **state)
+{
+    (void)state;
+    assert_true(advice_has("billing", "flotilla group delete billing"));
+    assert_false(advice_has("billing", "reader"));
+    assert_true(advice_has("readers:2:orders", "Pulsar reader"));
+    assert_false(advice_has("readers:2:orders", "group delete"));
+}
+
 static void test_backlog_grows_only_if_its_minimum_keeps_rising(void **state)
 {
     struct backlog_trend constant = {0}, sawtooth = {0}, small = {0}, growing = {0};
@@ -243,6 +262,7 @@ int main(void)
         TEST(test_alert_does_not_fire_for_short_or_unknown_conditions),
         TEST(test_alert_keeps_firing_during_a_crash_loop),
         TEST(test_node_alert_fires_although_queues_exceed_the_limit),
+        TEST(test_lag_alert_mentions_readers_only_if_it_is_about_them),
         TEST(test_backlog_grows_only_if_its_minimum_keeps_rising),
         TEST(test_disk_fills_only_if_it_is_low_and_shrinks_quickly),
         TEST(test_only_an_alert_without_a_prometheus_rule_has_a_gauge),
