@@ -63,6 +63,7 @@ static void run(struct name_wait *wait, int status)
     /* A read may use stale metadata. Without any, it would report that nothing exists. */
     if (status != 0 &&
         (need == NAMES_REQUIRED || (need == NAMES_PREFERRED && !view_is_loaded(call->service)))) {
+        call->has_failed_at_gate = true;
         api_fail(call, status, names_error_text(status));
         return;
     }
@@ -244,12 +245,12 @@ static void report_error(api_done_cb done, void *data, int error, const char *de
  * the problem with the cause and the next step added, or else `body`. The call owns a new problem. */
 static json_t *explain_outage(struct api_call *call, unsigned status, json_t *body)
 {
-    if ((status != 503 && status != 504) || call->is_relayed ||
+    if ((status != 503 && status != 504) || call->is_relayed || call->has_failed_at_gate ||
         call->names_status != ERR_LEADER_NOT_AVAILABLE || names_are_current(call->service))
         return body;
     const char *detail = json_string_value(json_object_get(body, "detail"));
     const char *cause = names_error_text(call->names_status);
-    if (detail == NULL || strstr(detail, cause) != NULL)
+    if (detail == NULL)
         return body;
     json_t *problem = api_keep(call, json_copy(body));
     json_object_set_new(problem, "detail", json_pack("s++", detail, "; ", cause));
@@ -294,6 +295,22 @@ void api_fail(struct api_call *call, int error, const char *detail)
     report_error(end, call, error, detail);
 }
 
+void api_fail_format(struct api_call *call, int error, const char *format, ...)
+{
+    struct error cause;
+    va_list arguments;
+    va_start(arguments, format);
+    (void)error_vset(&cause, error, format, arguments);
+    va_end(arguments);
+    api_fail_from(call, error, &cause);
+}
+
+void api_fail_from(struct api_call *call, int error, const struct error *cause)
+{
+    call->may_quote_secret = cause->may_quote_secret;
+    api_fail(call, error, cause->message);
+}
+
 void api_fail_with(struct api_call *call, json_t *problem)
 {
     end(call, (unsigned)json_integer_value(json_object_get(problem, "status")), problem);
@@ -303,6 +320,14 @@ void api_finish(struct api_call *call, int error, const char *detail)
 {
     if (error != 0)
         api_fail(call, error, detail);
+    else
+        api_respond(call, NULL);
+}
+
+void api_finish_from(struct api_call *call, int error, const struct error *cause)
+{
+    if (error != 0)
+        api_fail_from(call, error, cause);
     else
         api_respond(call, NULL);
 }

@@ -79,6 +79,7 @@ struct api_call {
     const struct monitoring *monitoring;
     json_t *arguments; /* The parameters and the members of the body. */
     bool is_relayed;   /* True if another node has passed the call on. */
+    bool may_quote_secret; /* During `done`: the flag of the error that api_fail_from has reported. */
 
     void *state; /* For the operation. */
     /* A read with `messages` starts with this taken, unless it can wait for messages. It then takes it
@@ -92,6 +93,7 @@ struct api_call {
     struct list parts; /* The pending calls of api_run_on. */
     struct name_wait names;
     int names_status;
+    bool has_failed_at_gate;
     void (*cancel)(struct api_call *call);
     struct env_task cancel_task;
     struct async *awaited; /* See api_cancel_with. */
@@ -123,10 +125,15 @@ void api_respond(struct api_call *call, json_t *result);
 void api_respond_with(struct api_call *call, unsigned status, json_t *result);
 /* Responds with the problem details for an error of proto/error.h. `detail` may be NULL or empty. */
 void api_fail(struct api_call *call, int error, const char *detail);
+/* Works like api_fail with a formatted detail. */
+ERROR_FORMAT(3) void api_fail_format(struct api_call *call, int error, const char *format, ...);
+/* Works like api_fail with the message and the flags of `cause`, whose code may differ. */
+void api_fail_from(struct api_call *call, int error, const struct error *cause);
 /* Responds with existing problem details, such as those of another node. */
 void api_fail_with(struct api_call *call, json_t *problem);
-/* Calls api_fail, or if `error` is 0 api_respond without a result. */
+/* These two call api_fail and api_fail_from, or if `error` is 0 api_respond without a result. */
 void api_finish(struct api_call *call, int error, const char *detail);
+void api_finish_from(struct api_call *call, int error, const struct error *cause);
 /* Fails the call and returns false if the client has exceeded its quota on this node. */
 bool api_check_quota(struct api_call *call, enum quota_kind kind);
 /* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE

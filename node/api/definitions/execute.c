@@ -117,10 +117,10 @@ const struct apply_stage stage_count_contents = {
 static void end_step(struct apply_task *task, int error, const char *detail)
 {
     struct step *step = step_of(task);
-    /* An error may quote the URL's host. */
-    if (error != 0 && definition_is_from_variable(step->definition, "webhook-url") &&
-        strstr(detail, "webhook") != NULL)
+    /* The reader of the result knows the document, but not the values of its variables. */
+    if (error != 0 && task->may_quote_secret && definition_is_from_variable(step->definition, "webhook-url"))
         detail = "a webhook setting was rejected; the reason may quote a secret, and is not shown";
+
     step->has_run = true;
     step->error = error;
     if (error != 0) {

@@ -133,6 +133,8 @@ static void on_response(void *data, unsigned status, json_t *body)
     enum error_class class = error_class_of(error);
     bool is_transient =
         class == ERROR_RETRIABLE || (class == ERROR_OUTCOME_UNKNOWN && operation_may_repeat(task->operation));
+
+    task->may_quote_secret = task->call->may_quote_secret;
     task->call = NULL;
     if (error != 0 && is_transient && apply_task_repeat(task, task->job->timeout_ms))
         task->is_retry |= class == ERROR_OUTCOME_UNKNOWN;

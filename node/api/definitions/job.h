@@ -83,6 +83,7 @@ struct apply_task {
     struct inspect_req inspect;
     struct arena arena;
     int64_t count, position;
+    bool may_quote_secret; /* Applies to the problem details of the last call. */
 
     /* Private. */
     struct list node;

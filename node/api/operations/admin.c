@@ -12,7 +12,7 @@ struct admin_req *api_admin_req(struct api_call *call)
 
 void api_finish_admin(struct admin_req *req, int status)
 {
-    api_finish(req->data, status, req->error->message);
+    api_finish_from(req->data, status, req->error);
 }
 
 /* A value with a wrong unit stays as it is, and the controller rejects it. */

@@ -112,7 +112,7 @@ static void on_exchange_found(struct definition_req *req, int status)
         status == 0 ? view_exchange(call->session, api_vhost(call), api_string(call, "exchange", NULL))
                     : NULL;
     if (e == NULL) {
-        api_fail(call, status != 0 ? status : ERR_UNKNOWN_EXCHANGE, req->error->message);
+        api_fail_from(call, status != 0 ? status : ERR_UNKNOWN_EXCHANGE, req->error);
         return;
     }
     json_t *result = summarize(e);

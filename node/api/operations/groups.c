@@ -35,7 +35,7 @@ static void finish_or_forward(struct group_req *req, int status)
     if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
         snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group,
                  instance);
-    else if (status == ERR_UNKNOWN_GROUP && strcmp(reason, error_text(status)) == 0)
+    else if (status == ERR_UNKNOWN_GROUP && req->error->message[0] == '\0')
         snprintf(detail, sizeof(detail), "there is no group %s", req->group);
     else
         snprintf(detail, sizeof(detail), "group %s: %s", req->group,

@@ -100,7 +100,7 @@ static void publish_to_exchange(struct api_call *call)
 static void on_purged(struct inspect_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data,
                     json_pack("{sI sI}", "count", (json_int_t)req->count, "spared", (json_int_t)req->spared));

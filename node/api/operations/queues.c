@@ -55,13 +55,13 @@ void api_find_queue(struct api_call *call, enum acl_operation operation, definit
 bool api_definition_failed(struct definition_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     return status != 0;
 }
 
 void api_finish_definition(struct definition_req *req, int status)
 {
-    api_finish(req->data, status, req->error->message);
+    api_finish_from(req->data, status, req->error);
 }
 
 void api_finish_creation(struct definition_req *req, int status)
@@ -370,7 +370,7 @@ static void on_found_for_describe(struct definition_req *req, int status)
     struct api_call *call = req->data;
     const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
     if (q == NULL) {
-        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error->message);
+        api_fail_from(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error);
         return;
     }
     json_t *result = summarize_with_origins(call->session, q),
@@ -398,7 +398,7 @@ static const struct field get_parameters[] = {
 static void on_renewed(struct inspect_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_find_queue(req->data, ACL_DESCRIBE, on_found_for_describe);
 }
@@ -473,7 +473,7 @@ static void on_ready(struct inspect_req *req, int status)
     struct api_call *call = req->data;
     bool awaits_bucket = status == ERR_TIMED_OUT && req->stats.awaits_bucket;
     if (status != 0 && status != ERR_QUEUE_DENIED && !awaits_bucket)
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     else
         api_respond(call, json_pack("{sb so*}", "created",
                                     container_of(req, struct creation, ready)->declared.created,
@@ -612,7 +612,7 @@ static const struct field seek_result[] = {
 static void on_sought(struct inspect_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data, json_pack("{sI}", "offset", (json_int_t)req->cursor.offset));
 }
@@ -632,7 +632,7 @@ static void seek_queue(struct api_call *call)
 
 static void on_deleted(struct inspect_req *req, int status)
 {
-    api_finish(req->data, status, req->error->message);
+    api_finish_from(req->data, status, req->error);
 }
 
 static void on_found_for_delete(struct definition_req *req, int status)

@@ -75,7 +75,7 @@ static const struct queue_meta *queue_or_fail(struct move_task_req *req, int sta
     struct api_call *call = req->data;
     const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
     if (q == NULL)
-        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error->message);
+        api_fail_from(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->error);
     return q;
 }
 
@@ -192,7 +192,7 @@ static void describe(struct api_call *call)
 static void on_edited(struct edit_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data, json_pack("{so}", "to", value_of_text(req->target_name)));
 }

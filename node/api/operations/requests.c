@@ -16,7 +16,7 @@ static json_t *describe(const struct result_address *address, const char *ticket
 static void on_submitted(struct submit_req *req, int status)
 {
     if (status != 0) {
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
         return;
     }
     json_t *result = describe(&req->address, req->ticket, NULL);
@@ -57,7 +57,7 @@ static void on_fetched(struct result_req *req, int status)
     if (status == ERR_CANCELED) /* A client sees this only when the node stops. */
         api_fail(req->data, ERR_SHUTTING_DOWN, NULL);
     else if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data,
                     describe(&req->address, req->ticket, container_of(req, struct fetching, req)->reply));

@@ -21,7 +21,7 @@ static void on_events_topic_created(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
     if (status != 0)
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     else
         call->operation->run(call);
 }
@@ -38,7 +38,7 @@ static void on_caught_up(struct admin_req *req, int status)
     struct api_call *call = req->data;
     const char *name = api_string(call, "topic", NULL);
     if (status != 0)
-        api_fail(call, ERR_LEADER_NOT_AVAILABLE, req->error->message);
+        api_fail_from(call, ERR_LEADER_NOT_AVAILABLE, req->error);
     else if (view_visible_topic(call->session, name, strlen(name)) != NULL)
         call->operation->run(call);
     else
@@ -378,7 +378,7 @@ static void on_created(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
     if (status != 0)
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     else
         api_respond(call, create_summary(api_string(call, "name", NULL), req->topic_id, false,
                                          req->partitions, req->replicas));

@@ -227,7 +227,7 @@ void api_finish_access(struct admin_req *req, int status, json_t *result)
     struct api_call *call = req->data;
     if (status != 0) {
         json_decref(result);
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
         return;
     }
     json_object_set_new(result, "metadata_version",

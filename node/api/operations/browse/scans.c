@@ -50,7 +50,7 @@ static void on_step(struct inspect_req *req, int status)
 {
     struct scanning *s = req->data;
     if (status != 0) {
-        api_fail(s->call, status, req->error->message);
+        api_fail_from(s->call, status, req->error);
         return;
     }
     if (s->scan.cursor.end_offset == 0)

@@ -115,7 +115,7 @@ static void on_step(struct inspect_req *req, int status)
     struct queue_tail *t = req->data;
     struct scan_cursor *log = &t->logs[t->current];
     if (status != 0) {
-        api_fail(t->call, status, req->error->message);
+        api_fail_from(t->call, status, req->error);
         return;
     }
     bool is_at_end = req->is_complete || req->cursor.end_offset == 0;

@@ -245,7 +245,7 @@ static void on_listed(struct listing_req *req, int status)
 {
     const struct listing_result *r = req->result;
     if (status != 0) {
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
         return;
     }
     const Flotilla__Archive__Header *h = r->newest;

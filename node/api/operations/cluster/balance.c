@@ -171,7 +171,7 @@ static void on_reported(struct admin_req *req, int status)
         status == 0 ? flotilla__balance__report__unpack(NULL, r->packed.size, r->packed.data) : NULL;
     bytes_close(&r->packed);
     if (status != 0) {
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     } else if (report == NULL) {
         api_fail(call, ERR_UNKNOWN, "the controller has sent a malformed report");
     } else {

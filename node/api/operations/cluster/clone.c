@@ -88,7 +88,7 @@ static void get_clone(struct api_call *call)
 static void on_changed(struct clone_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         get_clone(req->data);
 }

@@ -67,7 +67,7 @@ static const struct field upgrade_fields[] = {
 static void on_upgraded(struct admin_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data,
                     json_pack("{sI sI}", "previous_feature_level", (json_int_t)req->previous_feature_level,
@@ -91,7 +91,7 @@ static uint32_t node_of(const struct api_call *call)
 static void on_drained(struct admin_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data, json_pack("{sI}", "leaders", (json_int_t)req->remaining_leaderships));
 }
@@ -149,7 +149,7 @@ static void on_throttled(struct background_io_req *req, int status)
     struct api_call *call = req->data;
     const struct background_io_state *state = &req->state;
     if (status != 0)
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     else
         api_respond(call, json_pack("{sI sI sI sI}", "node", (json_int_t)node_of(call), "min_bytes_per_s",
                                     (json_int_t)state->min, "max_bytes_per_s", (json_int_t)state->max,
@@ -188,7 +188,7 @@ static void on_removal_done(struct admin_req *req, int status)
 {
     const struct node_departure *d = &container_of(req, struct node_removal, req)->departure;
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data,
                     json_pack("{sb sb sb sI sI sI so}", "leaving", d->is_leaving, "retired", d->is_retired,

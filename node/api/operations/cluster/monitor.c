@@ -227,7 +227,7 @@ static void list_connections(struct api_call *call)
 
 static void on_closed(struct clients_req *req, int error)
 {
-    api_finish(req->data, error, req->error->message);
+    api_finish_from(req->data, error, req->error);
 }
 
 static void close_connection(struct api_call *call)

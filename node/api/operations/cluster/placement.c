@@ -72,7 +72,7 @@ static void on_changed(struct admin_req *req, int status)
     struct api_call *call = req->data;
     const struct partition_change *change = call->state;
     if (status != 0)
-        api_fail(call, status, req->error->message);
+        api_fail_from(call, status, req->error);
     else if (change != NULL && (change->status != 0 || change->action == PARTITION_UNPIN))
         api_finish(call, change->status, change->message);
     else

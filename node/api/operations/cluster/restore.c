@@ -143,7 +143,7 @@ static void get_restore(struct api_call *call)
 static void on_changed(struct restore_req *req, int status)
 {
     if (status != 0)
-        api_fail(req->data, status, req->error->message);
+        api_fail_from(req->data, status, req->error);
     else
         respond(req->data, req->preview);
 }

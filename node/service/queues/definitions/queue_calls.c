@@ -19,6 +19,24 @@ static int fail_for_queue(struct definition_op *op, int error, const char *reaso
     return op_fail(op, error, "queue '%s' in vhost '%s': %s", op->name, op->vhost, reason);
 }
 
+/* Keeps the flags of `cause`, and adds the queue's name to its message. */
+static int fail_with_cause(struct definition_op *op, struct error *cause)
+{
+    error_wrap(cause, "queue '%s' in vhost '%s'", op->name, op->vhost);
+    async_explain_with(&op->req->async, cause);
+    return cause->code;
+}
+
+/* Marks the error of `op`, which has the code `status`, as one that may quote a webhook's URL. */
+static int mark_as_secret(struct definition_op *op, int status)
+{
+    struct error error;
+    (void)error_copy(&error, op->req->error);
+    error.may_quote_secret = true;
+    async_explain_with(&op->req->async, &error);
+    return status;
+}
+
 static int check_count(struct definition_op *op, size_t count)
 {
     if (count <= QUEUE_SETTINGS_MAX)
@@ -33,7 +51,7 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
     struct error error;
     int rc = queue_settings_parse(settings, set, count, &error);
     if (rc != 0)
-        return fail_for_queue(op, rc, error_describe(&error));
+        return fail_with_cause(op, &error);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
     return 0;
@@ -147,7 +165,7 @@ static int check_webhook(struct definition_op *op, const char *url, bool is_tran
     op->change.authored |= AUTHORED_WEBHOOK;
     int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
     if (rc == 0 && !webhook_hosts_allow(op->service->config->webhook_hosts, url, &verdict))
-        return fail_for_queue(op, ERR_INVALID_CONFIG, verdict.reason);
+        return mark_as_secret(op, fail_for_queue(op, ERR_INVALID_CONFIG, verdict.reason));
     return rc;
 }
 
@@ -386,16 +404,17 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     const char *value = queue_setting_shown(name, queue_setting_value(q->set, q->set_count, name));
     if (value == NULL)
         value = label_key(name) != NULL ? "" : queue_setting_find(name)->default_value;
-    return op_fail(op, ERR_DEFINITION_DIFFERS,
-                   "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%.*s'", name,
-                   op->name, op->vhost, queue_setting_logged_length(name, value), value);
+    rc = op_fail(op, ERR_DEFINITION_DIFFERS,
+                 "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%.*s'", name,
+                 op->name, op->vhost, queue_setting_logged_length(name, value), value);
+    return strcmp(name, "webhook-url") == 0 ? mark_as_secret(op, rc) : rc;
 }
 
 static int check_filter(struct definition_op *op, const char *filter)
 {
     struct error error;
     int rc = selector_check(filter, "", &error);
-    return rc != 0 ? fail_for_queue(op, rc, error_describe(&error)) : 0;
+    return rc != 0 ? fail_with_cause(op, &error) : 0;
 }
 
 static int check_attachment(struct definition_op *op, const struct queue_settings *settings)

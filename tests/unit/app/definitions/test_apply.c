@@ -236,6 +236,30 @@ static void test_mistakes_hide_secrets_and_costly_documents_are_rejected(void **
                      ERR_INVALID_ARGUMENT);
 }
 
+static void test_step_that_fails_after_the_plan_hides_a_secret_url(void **state)
+{
+    struct pending runs[2] = {0};
+    const char *const urls[] = {"https://hook.example/first", "https://hook.example/second"};
+    (void)state;
+
+    /* Both plan to create the queue, and one then finds it with the other URL. */
+    for (size_t i = 0; i < 2; i++)
+        start(&runs[i], &admin, "applyDefinitions",
+              json_pack("{ss s{ss}}", "document", "queues: {q: {webhook-url: '${URL}'}}", "variables", "URL",
+                        urls[i]));
+
+    unsigned hidden = 0;
+    for (size_t i = 0; i < 2; i++) {
+        (void)await_call(&nodes, &runs[i].outcome);
+        char *text = json_dumps(runs[i].body, 0);
+        assert_null(strstr(text, "hook.example"));
+        hidden += strstr(text, "may quote a secret") != NULL;
+        free(text);
+        json_decref(runs[i].body);
+    }
+    assert_int_equal(hidden, 1);
+}
+
 /* Returns the arguments for `head`, then `count` times `item` with its number, then `tail`. */
 static json_t *repeated(const char *head, const char *item, unsigned count, const char *tail)
 {
@@ -403,6 +427,7 @@ int main(void)
         TEST(test_json_with_surrogate_pairs_is_read),
         TEST(test_plan_tests_schemas_with_their_future_levels_and_references),
         TEST(test_mistakes_hide_secrets_and_costly_documents_are_rejected),
+        TEST(test_step_that_fails_after_the_plan_hides_a_secret_url),
         TEST(test_aliases_cannot_multiply_the_work_of_a_plan),
         TEST(test_plan_rejects_a_filter_that_a_new_queue_cannot_get),
         TEST(test_confirmed_pruning_changes_nothing_if_a_queue_has_messages),
