@@ -46,7 +46,7 @@ static inline uint64_t attempt_patience_ms(uint64_t lease_ms)
 /* Returns true if a delivery uses no attempt when the cluster fails its transaction, which would happen again
  * immediately. The first failure counts unless it is the last, because clients derive JMSRedelivered from it.
  */
-static inline bool attempt_is_excusable(int64_t max_attempts, uint32_t failures)
+static inline bool attempt_may_be_uncounted(int64_t max_attempts, uint32_t failures)
 {
     return failures > 0 || max_attempts == 1;
 }

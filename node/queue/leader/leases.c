@@ -227,7 +227,7 @@ const struct range *leases_of(const struct served_queue *q, const struct holder_
 
 void leases_abort(struct served_queue *q, const struct range *lease)
 {
-    const bool is_excused = attempt_is_excusable(q->settings.max_attempts, lease->failures);
+    const bool is_excused = attempt_may_be_uncounted(q->settings.max_attempts, lease->failures);
     give_back(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY),
               is_excused ? RETURN_RELEASE : RETURN_EXPIRY, 0, "the transaction was aborted");
 }

@@ -24,7 +24,7 @@ bool settlements_are_valid(Flotilla__QueueSettlement *const *settlements, size_t
  * holder's. It leaves out the parts for offset_acks.h. */
 void leases_settle(struct served_queue *q, const struct holder_id *holder, int64_t lease_ms,
                    const Flotilla__QueueSettlement *settlement, struct output *result);
-/* Returns a prepared lease without a holder to the queue, with a failure unless attempt_is_excusable. */
+/* Returns a prepared lease without a holder to the queue, with a failure unless attempt_may_be_uncounted. */
 void leases_abort(struct served_queue *q, const struct range *lease);
 /* Returns the holder's messages to the queue, each with a failure and without a back-off. */
 void leases_revoke(struct served_queue *q, const struct holder_id *holder);

@@ -306,7 +306,7 @@ static void send_settle_request(struct receiver_holder *h, struct settle_request
 }
 
 /* Ends the leader's wait for other operations, in which the settlements that were sent earlier may be. */
-static void send_haste(struct receiver_holder *h)
+static void send_awaited_notice(struct receiver_holder *h)
 {
     Flotilla__QueueSettle settle = FLOTILLA__QUEUE_SETTLE__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_SETTLE);
@@ -324,7 +324,7 @@ static void send_settlements(struct receiver_holder *h, bool is_awaited)
     for (node = node->next; node != &h->settlements; node = node->next)
         send_settle_request(h, settle_request_of(node), is_awaited);
     if (is_awaited && !h->is_awaited && !list_empty(&h->settlements))
-        send_haste(h);
+        send_awaited_notice(h);
 }
 
 int holder_settle(struct receiver_holder *h, struct message_ref ref, enum message_outcome outcome,
@@ -347,7 +347,7 @@ int holder_settle_range(struct receiver_holder *h, struct lease_range range, enu
     if (outcome != OUTCOME_EXTEND) {
         lease_set_take(is_held ? &h->held : &h->lost, range, NULL);
         lease_set_remove(&h->overdue, range);
-        lease_set_remove(&h->excusable, range);
+        lease_set_remove(&h->uncounted, range);
     } else if (!may_settle(h)) {
         return ERR_OVERLOADED;
     }
@@ -409,17 +409,17 @@ static void release_set(struct receiver_holder *h, struct lease_set *set)
 void holder_release_held(struct receiver_holder *h)
 {
     release_set(h, &h->held);
-    lease_set_clear(&h->excusable);
+    lease_set_clear(&h->uncounted);
 }
 
-void holder_release_excusable(struct receiver_holder *h)
+void holder_release_uncounted(struct receiver_holder *h)
 {
     struct lease_set excused = {0};
-    for (size_t i = 0; i < h->excusable.range_count; i++)
-        for (struct lease_range range; lease_set_take(&h->held, h->excusable.ranges[i], &range);)
+    for (size_t i = 0; i < h->uncounted.range_count; i++)
+        for (struct lease_range range; lease_set_take(&h->held, h->uncounted.ranges[i], &range);)
             lease_set_add(&excused, range);
     release_set(h, &excused);
-    lease_set_clear(&h->excusable);
+    lease_set_clear(&h->uncounted);
 }
 
 /* ---- asking for messages ---- */
@@ -825,7 +825,7 @@ void holder_destroy(struct receiver_holder *h)
     lease_set_clear(&h->held);
     lease_set_clear(&h->lost);
     lease_set_clear(&h->overdue);
-    lease_set_clear(&h->excusable);
+    lease_set_clear(&h->uncounted);
     delivery_times_close(&h->times);
     HASH_DEL(h->owner->router->holders, h);
     free(h);

@@ -109,7 +109,7 @@ struct receiver_holder {
     struct lease_set held;       /* Delivered and not settled. */
     struct lease_set lost;       /* The same, but the lease has ended. */
     struct lease_set overdue;    /* Those of `held` and `lost` for which a last attempt does not wait. */
-    struct lease_set excusable;  /* Those of `held` and `lost` to which attempt_is_excusable applies. */
+    struct lease_set uncounted;  /* Those of `held` and `lost` to which attempt_may_be_uncounted applies. */
     struct delivery_times times; /* Of `buffered` and `held`. */
 
     struct list settlements;  /* Requests that are not committed yet, oldest first. */
@@ -180,7 +180,7 @@ void holder_shed(struct receiver_holder *h);
 bool holder_take_run(struct receiver_holder *h, uint32_t max, struct delivered_run *out);
 /* Settles the held messages with OUTCOME_RELEASE. */
 void holder_release_held(struct receiver_holder *h);
-void holder_release_excusable(struct receiver_holder *h);
+void holder_release_uncounted(struct receiver_holder *h);
 /* Returns true if a last attempt is buffered. */
 bool holder_has_last_attempt(const struct receiver_holder *h);
 void holder_extend_buffered(struct receiver_holder *h);

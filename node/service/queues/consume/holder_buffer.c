@@ -136,8 +136,8 @@ bool holder_take(struct receiver_holder *h, enum holder_selection selection, str
         if (!lease_set_take(&h->buffered, range, NULL))
             continue; /* The lease has ended. */
         lease_set_add(&h->held, range);
-        if (attempt_is_excusable(h->owner->max_attempts, run->failures))
-            lease_set_add(&h->excusable, range);
+        if (attempt_may_be_uncounted(h->owner->max_attempts, run->failures))
+            lease_set_add(&h->uncounted, range);
         delivery->ref = (struct message_ref){h->partition, range.delivery, range.first};
         delivery->failures = run->failures;
         delivery->is_alone = run->is_alone;

@@ -852,7 +852,7 @@ void receiver_close(struct receiver *r, struct source_req *req, source_cb cb)
         for (uint32_t i = 0; i < r->logs.count; i++)
             holder_release_held(r->holders[i]);
     for (uint32_t i = 0; r->is_excused && r->goal != HOLDER_LEAVE && i < r->logs.count; i++)
-        holder_release_excusable(r->holders[i]);
+        holder_release_uncounted(r->holders[i]);
     r->owner.is_lost = r->session->is_lost;
     r->is_closed = true;
     leave(r);

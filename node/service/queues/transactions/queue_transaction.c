@@ -417,7 +417,7 @@ bool queue_transaction_excuses(const struct receiver *r, struct message_ref ref,
 {
     uint32_t index;
     return is_blameless(status) && queue_logs_find(&r->logs, ref.partition, ref.offset, &index) &&
-           lease_set_overlaps(&r->holders[index]->excusable,
+           lease_set_overlaps(&r->holders[index]->uncounted,
                               (struct lease_range){ref.offset, 1, ref.delivery});
 }
 

@@ -43,7 +43,8 @@ struct queue_transaction *queue_transaction_create(const struct session *session
 void queue_transaction_destroy(struct queue_transaction *t);
 
 /* A transaction that fails because of the cluster's state, such as a full disk or queue, would fail for every
- * message, so it must not use up their attempts (attempt_is_excusable). `status` is the transaction's error.
+ * message, so it must not use up their attempts (attempt_may_be_uncounted). `status` is the transaction's
+ * error.
  *
  * Returns true if this unsettled delivery must return with OUTCOME_RELEASE instead of a failure. */
 bool queue_transaction_excuses(const struct receiver *r, struct message_ref ref, int status);
