@@ -218,10 +218,10 @@ static void deliver(struct async *header)
 static void check_result(const struct api_call *call, json_t *result)
 {
     const struct api_operation *o = call->operation;
-    char reason[SCHEMA_REASON_SIZE];
-    if (!call->is_relayed && o->id != NULL && operation_for_client(o->id, reason) == o &&
-        !operation_describes(o, result, reason))
-        assert_failed(reason, __FILE__, __LINE__, o->id);
+    struct error reason;
+    if (!call->is_relayed && o->id != NULL && operation_for_client(o->id, &reason) == o &&
+        !operation_describes(o, result, &reason))
+        assert_failed(reason.message, __FILE__, __LINE__, o->id);
 }
 
 static void complete(void *data, unsigned status, json_t *body)
@@ -581,9 +581,9 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
     const char *id = json_string_value(json_array_get(message, 0));
     const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
     struct api_call *call = NULL;
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     /* The other node may run a newer version, with more operations and arguments. */
-    if (operation == NULL || !operation_accepts(operation, arguments, reason))
+    if (operation == NULL || !operation_accepts(operation, arguments, &reason))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
         call =

@@ -101,7 +101,7 @@ bool operation_may_repeat(const struct api_operation *operation)
     return strcmp(operation->method, "POST") != 0 || operation->is_idempotent || operation->is_read;
 }
 
-const struct api_operation *operation_for_client(const char *id, char reason[SCHEMA_REASON_SIZE])
+const struct api_operation *operation_for_client(const char *id, struct error *reason)
 {
     const struct api_operation *o = operation_by_id(id);
     if (o != NULL && o->path != NULL)
@@ -111,16 +111,15 @@ const struct api_operation *operation_for_client(const char *id, char reason[SCH
     for (; count < sizeof(ids) / sizeof(ids[0]) && (o = operation_at(count, NULL)) != NULL; count++)
         ids[count] = o->id;
     const char *nearest = strlen(id) < 64 ? nearest_name(id, ids, count) : NULL;
-    snprintf(reason, SCHEMA_REASON_SIZE, "this node has no operation \"%.64s\"; %s%s%s", id,
-             nearest != NULL ? "did you mean " : "listOperations lists them", nearest != NULL ? nearest : "",
-             nearest != NULL ? "?" : "");
+    (void)error_set(reason, ERR_NOT_FOUND, "this node has no operation \"%.64s\"; %s%s%s", id,
+                    nearest != NULL ? "did you mean " : "listOperations lists them",
+                    nearest != NULL ? nearest : "", nearest != NULL ? "?" : "");
     return NULL;
 }
 
-bool operation_accepts(const struct api_operation *operation, json_t *arguments,
-                       char reason[SCHEMA_REASON_SIZE])
+bool operation_accepts(const struct api_operation *operation, json_t *arguments, struct error *reason)
 {
-    snprintf(reason, SCHEMA_REASON_SIZE, "the arguments must be a JSON object");
+    error_set(reason, ERR_INVALID_ARGUMENT, "the arguments must be a JSON object");
     const char *name;
     json_t *value, *parameters = json_object(), *body = json_object();
     json_object_foreach (arguments, name, value) {
@@ -136,8 +135,7 @@ bool operation_accepts(const struct api_operation *operation, json_t *arguments,
     return is_valid;
 }
 
-bool operation_describes(const struct api_operation *operation, json_t *result,
-                         char reason[SCHEMA_REASON_SIZE])
+bool operation_describes(const struct api_operation *operation, json_t *result, struct error *reason)
 {
     if (!operation->is_stream)
         return (operation->result == NULL && result == NULL) ||

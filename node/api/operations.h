@@ -42,16 +42,14 @@ unsigned operation_status(const struct api_operation *operation);
 bool operation_has_in_path(const struct api_operation *operation, const char *parameter);
 /* Returns true if `arguments`, which may be NULL, are valid for api_call_start. Otherwise writes the reason.
  */
-bool operation_accepts(const struct api_operation *operation, json_t *arguments,
-                       char reason[SCHEMA_REASON_SIZE]);
+bool operation_accepts(const struct api_operation *operation, json_t *arguments, struct error *reason);
 /* Returns true if the operation's rows describe `result`, which may be NULL. Otherwise writes the reason. */
-bool operation_describes(const struct api_operation *operation, json_t *result,
-                         char reason[SCHEMA_REASON_SIZE]);
+bool operation_describes(const struct api_operation *operation, json_t *result, struct error *reason);
 bool operation_is_read(const struct api_operation *operation);
 /* Returns true if a call may be repeated although it may have taken effect. */
 bool operation_may_repeat(const struct api_operation *operation);
 /* Returns the operation that clients may call under this id. Otherwise returns NULL and writes the reason. */
-const struct api_operation *operation_for_client(const char *id, char reason[SCHEMA_REASON_SIZE]);
+const struct api_operation *operation_for_client(const char *id, struct error *reason);
 
 /* Returns a new OpenAPI 3.1 document for all operations. */
 json_t *openapi_create(void);

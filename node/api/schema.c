@@ -23,14 +23,14 @@ const struct field *schema_find(const struct field *fields, const char *name)
 
 struct check {
     size_t max_items; /* Of each list and map. */
-    char *reason;
+    struct error *reason;
 };
 
-__attribute__((format(printf, 2, 3))) static bool reject(char *reason, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static bool reject(struct error *reason, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    vsnprintf(reason, SCHEMA_REASON_SIZE, format, values);
+    (void)error_vset(reason, ERR_INVALID_ARGUMENT, format, values);
     va_end(values);
     return false;
 }
@@ -93,13 +93,11 @@ static bool check_list(const struct field *f, json_t *list, const char *path, co
     return true;
 }
 
-static bool reject_unknown(const struct field *fields, const char *name, char *reason)
+static bool reject_unknown(const struct field *fields, const char *name, struct error *reason)
 {
-    size_t used = (size_t)snprintf(reason, SCHEMA_REASON_SIZE, "\"%.100s\" is not known here", name);
+    (void)error_set(reason, ERR_INVALID_ARGUMENT, "\"%.100s\" is not known here", name);
     FIELDS_FOREACH (f, fields)
-        if (used < SCHEMA_REASON_SIZE)
-            used += (size_t)snprintf(reason + used, SCHEMA_REASON_SIZE - used, "%s%s",
-                                     f == fields ? "; use " : ", ", f->name);
+        error_append(reason, "%s%s", f == fields ? "; use " : ", ", f->name);
     return false;
 }
 
@@ -124,12 +122,12 @@ static bool check_object(const struct field *fields, json_t *object, const char 
     return true;
 }
 
-bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE])
+bool schema_check(const struct field *fields, json_t *object, struct error *reason)
 {
     return check_object(fields, object, "", &(struct check){SCHEMA_ITEMS_MAX, reason});
 }
 
-bool schema_check_result(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE])
+bool schema_check_result(const struct field *fields, json_t *object, struct error *reason)
 {
     return check_object(fields, object, "", &(struct check){SIZE_MAX, reason});
 }

@@ -3,6 +3,7 @@
 #ifndef API_SCHEMA_H
 #define API_SCHEMA_H
 
+#include "proto/error.h"
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -49,15 +50,13 @@ struct field {
 #define MAP(name, flags, text)                  FIELD_OF(FIELD_MAP, name, flags, text, 0, 0, NULL)
 #define OBJECT(name, flags, members, text)      FIELD_OF(FIELD_OBJECT, name, flags, text, 0, 0, members)
 
-enum { SCHEMA_REASON_SIZE = 400 };
-
 /* Returns the field with this name, or NULL. `fields` may be NULL. */
 const struct field *schema_find(const struct field *fields, const char *name);
 /* Returns true if `object` has the required fields, no others than `fields`, and valid values. Otherwise
  * writes a reason that names the offending field. `fields` may be NULL, which allows only an empty object. */
-bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE]);
+bool schema_check(const struct field *fields, json_t *object, struct error *reason);
 /* Does the same without SCHEMA_ITEMS_MAX. */
-bool schema_check_result(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE]);
+bool schema_check_result(const struct field *fields, json_t *object, struct error *reason);
 /* Converts the text of a parameter to the field's type. Returns a string if the text does not have that type,
  * so that schema_check reports it, and NULL if the text is not UTF-8. */
 json_t *schema_parse_parameter(const struct field *field, const char *text);

@@ -101,16 +101,16 @@ void siblings_ask(struct service *s, uint64_t cores, const Flotilla__Monitor__Si
     release(r);
 }
 
-int siblings_check(const struct sibling_result *results, size_t count, char *message, size_t message_size)
+int siblings_check(const struct sibling_result *results, size_t count, struct error *error)
 {
     for (size_t i = 0; i < count; i++) {
         if (results[i].status == 0)
             continue;
-        snprintf(message, message_size,
-                 "core %u of the node does not respond, so the command has reached only its other cores; "
-                 "try again",
-                 (unsigned)results[i].core);
-        return ERR_TIMED_OUT;
+        return error_set(
+            error, ERR_TIMED_OUT,
+            "core %u of the node does not respond, so the command has reached only its other cores; "
+            "try again",
+            (unsigned)results[i].core);
     }
     return 0;
 }

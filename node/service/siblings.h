@@ -38,8 +38,8 @@ typedef void (*siblings_cb)(void *data, const struct sibling_result *results, si
  * returns. */
 void siblings_ask(struct service *s, uint64_t cores, const Flotilla__Monitor__SiblingRequest *request,
                   uint64_t timeout_ms, siblings_cb cb, void *data);
-/* Returns 0 if all cores have responded. Otherwise returns ERR_TIMED_OUT, and writes a message for an
+/* Returns 0 if all cores have responded. Otherwise returns ERR_TIMED_OUT, with a message for an
  * operator whose command has therefore reached only a part of the host. */
-int siblings_check(const struct sibling_result *results, size_t count, char *message, size_t message_size);
+int siblings_check(const struct sibling_result *results, size_t count, struct error *error);
 
 #endif

@@ -59,35 +59,32 @@ int subject_authorize_publish(const struct session *session, const char *subject
     return rv == 0 && reply != NULL ? authorize(session, ACL_WRITE, ACL_SUBJECT, reply) : rv;
 }
 
-int captures_authorize(const struct session *session, const char *setting, char *message, size_t message_size)
+int captures_authorize(const struct session *session, const char *setting, struct error *error)
 {
     struct subject_list list;
     subject_list_parse(&list, setting); /* The controller rejects an invalid setting. */
     for (size_t i = 0; i < list.count; i++) {
         int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
-        if (denial != 0) {
-            snprintf(message, message_size, "user %.100s lacks the right to read all subjects of %.100s",
-                     session->user, list.patterns[i]);
-            return denial;
-        }
+        if (denial != 0)
+            return error_set(error, denial, "user %.100s lacks the right to read all subjects of %.100s",
+                             session->user, list.patterns[i]);
     }
     return 0;
 }
 
 int captures_authorize_republish(const struct session *session, const char *topic, const char *setting,
-                                 char *message, size_t message_size)
+                                 struct error *error)
 {
     char pattern[SUBJECT_MAX + 1];
-    if (!republish_pattern(setting, pattern)) {
-        snprintf(message, message_size, "the destination of republish is invalid");
-        return ERR_INVALID_CONFIG;
-    }
+    if (!republish_pattern(setting, pattern))
+        return error_set(error, ERR_INVALID_CONFIG, "the destination of republish is invalid");
+
     int denial = authorize(session, ACL_READ, ACL_TOPIC, topic);
     if (denial == 0)
         denial = subject_authorize_all(session, ACL_WRITE, pattern);
     if (denial != 0)
-        snprintf(message, message_size,
-                 "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
-                 session->user, pattern);
+        (void)error_set(error, denial,
+                        "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
+                        session->user, pattern);
     return denial;
 }

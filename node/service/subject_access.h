@@ -19,11 +19,10 @@ bool subject_is_partly_readable(const struct session *session, const char *patte
 
 /* Returns 0 if the session may read every subject that this value of TOPIC_SUBJECTS captures, and otherwise
  * ERR_SUBJECT_DENIED with a message. */
-int captures_authorize(const struct session *session, const char *setting, char *message,
-                       size_t message_size);
-/* Works likewise for TOPIC_REPUBLISH, which needs the rights to read the topic and to write every
+int captures_authorize(const struct session *session, const char *setting, struct error *error);
+/* Checks a value of TOPIC_REPUBLISH, which needs the rights to read the topic and to write every
  * destination. */
 int captures_authorize_republish(const struct session *session, const char *topic, const char *setting,
-                                 char *message, size_t message_size);
+                                 struct error *error);
 
 #endif

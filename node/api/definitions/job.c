@@ -161,17 +161,17 @@ static void attempt(struct apply_task *task)
 
 void apply_task_call(struct apply_task *task, const char *operation, json_t *arguments, apply_task_cb cb)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     json_decref(task->arguments);
     task->operation = operation_by_id(operation);
     task->arguments = arguments;
     task->cb = cb;
     task->is_retry = false;
     task->called_ms = env_now_ms(task->job->env);
-    if (operation_accepts(task->operation, arguments, reason))
+    if (operation_accepts(task->operation, arguments, &reason))
         attempt(task);
     else
-        fail_call(task, ERR_INVALID_ARGUMENT, reason);
+        fail_call(task, ERR_INVALID_ARGUMENT, reason.message);
 }
 
 /* ---- stages ---- */

@@ -48,10 +48,10 @@ static void add_arguments(json_t *list, const struct field *fields)
 
 static void get_operation(struct api_call *call)
 {
-    char reason[SCHEMA_REASON_SIZE];
-    const struct api_operation *o = operation_for_client(api_string(call, "id", NULL), reason);
+    struct error reason;
+    const struct api_operation *o = operation_for_client(api_string(call, "id", NULL), &reason);
     if (o == NULL) {
-        api_fail(call, ERR_NOT_FOUND, reason);
+        api_fail(call, ERR_NOT_FOUND, reason.message);
         return;
     }
     json_t *result = summarize(o), *arguments = json_array();

@@ -128,9 +128,7 @@ static void get_exchange(struct api_call *call)
 
 void api_fail_amqp(struct api_call *call, const struct amqp_argument_error *error)
 {
-    char detail[SCHEMA_REASON_SIZE];
-    snprintf(detail, sizeof(detail), "amqp is invalid: %s: %s", error->name, error->reason);
-    api_fail(call, ERR_INVALID_ARGUMENT, detail);
+    api_fail_format(call, ERR_INVALID_ARGUMENT, "amqp is invalid: %s: %s", error->name, error->reason);
 }
 
 struct declaration api_copy_declaration(struct api_call *call, const struct bytes *table)

@@ -27,20 +27,21 @@ static void finish_or_forward(struct group_req *req, int status)
     struct api_call *call = req->data;
     const char *reason = error_describe(req->error);
     const char *instance = api_string(call, "instance", NULL);
-    char detail[1024];
     if (status == ERR_NOT_LEADER) {
         api_forward_to_leader(call, req->call.route.leader_id);
         return;
     }
-    if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
-        snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group,
-                 instance);
+
+    if (status == 0)
+        api_respond(call, NULL);
+    else if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
+        api_fail_format(call, status, "group %s has no member with the instance id %s", req->group, instance);
     else if (status == ERR_UNKNOWN_GROUP && req->error->message[0] == '\0')
-        snprintf(detail, sizeof(detail), "there is no group %s", req->group);
+        api_fail_format(call, status, "there is no group %s", req->group);
     else
-        snprintf(detail, sizeof(detail), "group %s: %s", req->group,
-                 status == ERR_LEADER_NOT_AVAILABLE ? "its coordinator is missing or changing" : reason);
-    api_finish(call, status, detail);
+        api_fail_format(call, status, "group %s: %s", req->group,
+                        status == ERR_LEADER_NOT_AVAILABLE ? "its coordinator is missing or changing"
+                                                           : reason);
 }
 
 /* ---- listing ---- */

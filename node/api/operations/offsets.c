@@ -293,11 +293,10 @@ static void on_trim_planned(struct api_call *call, json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         if (api_integer(call, "offset", 0) > row_integer(row, "end_offset")) {
-            char reason[TOPIC_NAME_MAX + 100];
-            snprintf(reason, sizeof(reason),
-                     "%s/%u ends at offset %lld; trim to the end to delete all records", row_topic(row),
-                     (unsigned)row_partition(row), (long long)row_integer(row, "end_offset"));
-            api_fail(call, ERR_OFFSET_OUT_OF_RANGE, reason);
+            api_fail_format(call, ERR_OFFSET_OUT_OF_RANGE,
+                            "%s/%u ends at offset %lld; trim to the end to delete all records",
+                            row_topic(row), (unsigned)row_partition(row),
+                            (long long)row_integer(row, "end_offset"));
             return;
         }
         row_set_integer(row, "before", row_integer(row, "start_offset"));

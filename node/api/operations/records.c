@@ -378,10 +378,9 @@ static void start_fetch(struct api_call *call, struct partition_id id, int64_t o
 
 static void fail_out_of_range(struct api_call *call, const struct fetch_partition *p)
 {
-    char detail[128];
-    snprintf(detail, sizeof(detail), "the partition starts at offset %" PRId64 " and ends at %" PRId64,
-             p->log_start_offset, p->readable_end);
-    api_fail(call, ERR_OFFSET_OUT_OF_RANGE, detail);
+    api_fail_format(call, ERR_OFFSET_OUT_OF_RANGE,
+                    "the partition starts at offset %" PRId64 " and ends at %" PRId64, p->log_start_offset,
+                    p->readable_end);
 }
 
 static void on_read(struct api_call *call, json_t *records)

@@ -28,9 +28,7 @@ static void on_events_topic_created(struct admin_req *req, int status)
 
 static void fail_unknown_topic(struct api_call *call)
 {
-    char reason[TOPIC_NAME_MAX + 32];
-    snprintf(reason, sizeof(reason), "there is no topic %s", api_string(call, "topic", NULL));
-    api_fail(call, ERR_UNKNOWN_TOPIC, reason);
+    api_fail_format(call, ERR_UNKNOWN_TOPIC, "there is no topic %s", api_string(call, "topic", NULL));
 }
 
 static void on_caught_up(struct admin_req *req, int status)

@@ -81,7 +81,7 @@ static void on_result(void *data, unsigned status, json_t *body)
 
 static void start_step(struct call_step *s)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     struct batch *b = s->batch;
     json_t *arguments = json_copy(json_array_get(b->arguments, s->index));
     if (is_paged(b))
@@ -90,11 +90,11 @@ static void start_step(struct call_step *s)
             json_pack("{sI si}", "skip", (json_int_t)json_array_size(items_of(s)), "limit", API_PAGE_MAX));
     s->state = STEP_RUNNING;
     /* An operation without a path belongs to this frontend, which has built its arguments. */
-    if (b->operation->path == NULL || operation_accepts(b->operation, arguments, reason)) {
+    if (b->operation->path == NULL || operation_accepts(b->operation, arguments, &reason)) {
         api_run(b->call, b->operation, arguments, on_result, s);
         return;
     }
-    json_t *problem = problem_create(400, ERR_INVALID_ARGUMENT, reason);
+    json_t *problem = problem_create(400, ERR_INVALID_ARGUMENT, reason.message);
     on_result(s, 400, problem);
     json_decref(problem);
     json_decref(arguments);

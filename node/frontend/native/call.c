@@ -111,12 +111,12 @@ static void cancel(struct request *r)
 /* Returns valid arguments, or NULL and a reason. The reason never quotes the input, which may have a
  * password. */
 static json_t *parse_arguments(struct request *r, const struct api_operation *operation, const char *text,
-                               char reason[SCHEMA_REASON_SIZE])
+                               struct error *reason)
 {
     size_t size = strlen(text), values = json_count_values((const unsigned char *)text, size);
     if (values > JSON_ARGUMENT_VALUES_MAX) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "the arguments may have at most %d values",
-                 JSON_ARGUMENT_VALUES_MAX);
+        error_set(reason, ERR_INVALID_ARGUMENT, "the arguments may have at most %d values",
+                  JSON_ARGUMENT_VALUES_MAX);
         return NULL;
     }
     json_t *arguments = size > 0 ? json_loadb(text, size, JSON_REJECT_DUPLICATES, NULL) : json_object();
@@ -131,15 +131,15 @@ static json_t *parse_arguments(struct request *r, const struct api_operation *op
 void native_call(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__CallRequest *m = (const Flotilla__CallRequest *)message;
-    char reason[SCHEMA_REASON_SIZE];
-    const struct api_operation *operation = operation_for_client(m->operation, reason);
+    struct error reason;
+    const struct api_operation *operation = operation_for_client(m->operation, &reason);
     if (operation != NULL && m->is_retry && !operation_may_repeat(operation)) {
         fail_as_unknown(r, "its response was lost, and it cannot be repeated safely", "");
         return;
     }
-    json_t *arguments = operation != NULL ? parse_arguments(r, operation, m->arguments, reason) : NULL;
+    json_t *arguments = operation != NULL ? parse_arguments(r, operation, m->arguments, &reason) : NULL;
     if (arguments == NULL) {
-        request_fail(r, operation == NULL ? ERR_UNSUPPORTED : ERR_INVALID_ARGUMENT, reason);
+        request_fail(r, operation == NULL ? ERR_UNSUPPORTED : ERR_INVALID_ARGUMENT, reason.message);
         return;
     }
     struct native_call *c = request_state(r, sizeof(*c));

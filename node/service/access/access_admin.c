@@ -445,13 +445,10 @@ static const char *check_new_rule(const struct acl *rule)
            "for each topic, or a prefixed pattern without *";
 }
 
-int admin_check_acl(const struct acl *rule, char *message, size_t message_size)
+int admin_check_acl(const struct acl *rule, struct error *error)
 {
     const char *fault = check_new_rule(rule);
-    if (fault == NULL)
-        return 0;
-    snprintf(message, message_size, "%s", fault);
-    return ERR_INVALID_ARGUMENT;
+    return fault != NULL ? error_set(error, ERR_INVALID_ARGUMENT, "%s", fault) : 0;
 }
 
 struct rule_records {

@@ -103,7 +103,7 @@ int admin_describe_users(const struct session *session, const char *name,
 enum { ACLS_PER_CHANGE_MAX = 5000 };
 
 /* Returns 0 if `rule` can be created, or ERR_INVALID_ARGUMENT and a message. */
-int admin_check_acl(const struct acl *rule, char *message, size_t message_size);
+int admin_check_acl(const struct acl *rule, struct error *error);
 /* Creates the rules atomically. A rule that exists already is not an error; an invalid one fails the call. */
 void admin_create_acls(const struct session *session, struct admin_req *req, const struct acl *rules,
                        size_t count, admin_cb cb);

@@ -83,13 +83,14 @@ static void finish_locally(struct service *s, struct admin_req *req, int status,
 static bool require(const struct session *session, struct admin_req *req, enum acl_operation operation,
                     enum acl_resource resource, const char *name)
 {
-    char message[ERROR_MESSAGE_SIZE];
+    struct error error;
     int denial = authorize(session, operation, resource, name);
     if (denial == 0)
         return true;
-    snprintf(message, sizeof(message), "user %.100s lacks the right to %s on this %s", session->user,
-             acl_operation_name(operation), acl_resource_name(resource));
-    finish_locally(session->service, req, denial, message);
+
+    (void)error_set(&error, denial, "user %.100s lacks the right to %s on this %s", session->user,
+                    acl_operation_name(operation), acl_resource_name(resource));
+    finish_locally(session->service, req, denial, error.message);
     return false;
 }
 
@@ -123,17 +124,16 @@ void admin_catch_up(const struct session *session, struct admin_req *req, admin_
 static bool require_subjects(const struct session *session, struct admin_req *req,
                              const struct topic_spec *spec)
 {
-    char message[ERROR_MESSAGE_SIZE];
+    struct error error;
     int status = 0;
     for (size_t i = 0; i < spec->config_count && status == 0; i++)
         if (strcmp(spec->config[i].name, TOPIC_SUBJECTS) == 0 && spec->config[i].value != NULL)
-            status = captures_authorize(session, spec->config[i].value, message, sizeof(message));
+            status = captures_authorize(session, spec->config[i].value, &error);
         else if (strcmp(spec->config[i].name, TOPIC_REPUBLISH) == 0 && spec->config[i].value != NULL &&
                  spec->config[i].value[0] != '\0')
-            status = captures_authorize_republish(session, spec->name, spec->config[i].value, message,
-                                                  sizeof(message));
+            status = captures_authorize_republish(session, spec->name, spec->config[i].value, &error);
     if (status != 0)
-        finish_locally(session->service, req, status, message);
+        finish_locally(session->service, req, status, error.message);
     return status == 0;
 }
 
@@ -668,9 +668,9 @@ struct control_call {
 static void on_cores_controlled(void *data, const struct sibling_result *results, size_t count)
 {
     const struct control_call *c = data;
-    char message[200] = "";
-    int status = siblings_check(results, count, message, sizeof(message));
-    finish_locally(c->service, c->req, status, message);
+    struct error error = {0};
+    int status = siblings_check(results, count, &error);
+    finish_locally(c->service, c->req, status, error.message);
 }
 
 void admin_control_node(const struct session *session, struct admin_req *req,

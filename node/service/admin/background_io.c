@@ -59,9 +59,9 @@ static void on_cores_throttled(void *data, const struct sibling_result *results,
 {
     struct background_io_req *req = data;
     struct error error;
-    int status = siblings_check(results, count, error.message, sizeof(error.message));
+    int status = siblings_check(results, count, &error);
     if (status != 0)
-        async_explain_text(&req->async, error.message);
+        async_explain_with(&req->async, &error);
     for (size_t i = 0; status == 0 && i < count; i++)
         req->state.rate += results[i].response->throttle_rate;
     req->state.rate /= count + 1;

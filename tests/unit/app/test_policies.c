@@ -30,11 +30,11 @@ static void on_done(void *data, unsigned status, json_t *result)
 
 static int run(const struct session *session, const char *id, json_t *arguments)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     json_decref(body);
     body = NULL;
     outcome = (struct call_outcome){0};
-    assert_true(operation_accepts(operation_by_id(id), arguments, reason));
+    assert_true(operation_accepts(operation_by_id(id), arguments, &reason));
     api_call_start(monitoring_of(session->service), operation_by_id(id), session, arguments, 0, on_done,
                    NULL);
     return await_call(&nodes, &outcome);

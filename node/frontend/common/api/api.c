@@ -409,7 +409,7 @@ static bool take_parsed(struct api_request *r, const struct bytes *body)
  * login. */
 static bool start_operation(struct api_request *r, const struct http_request *request)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     int rv = http_login_status(r->login);
     if (rv != 0) {
         reject_login(r->api, request, r->response, rv);
@@ -426,9 +426,9 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
-    json_t *arguments = api_collect_arguments(r->dialect, r->operation, request, last_event_id, reason);
+    json_t *arguments = api_collect_arguments(r->dialect, r->operation, request, last_event_id, &reason);
     if (arguments == NULL) {
-        write_error(r->response, ERR_INVALID_ARGUMENT, reason);
+        write_error(r->response, ERR_INVALID_ARGUMENT, reason.message);
         return false;
     }
     const char *denial = take_shares(r, request, arguments);

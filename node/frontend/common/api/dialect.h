@@ -16,7 +16,7 @@ struct api_dialect {
     /* Returns the message for a path that no operation has. */
     const char *(*explain_missing)(const char *path);
     /* May be NULL. Changes the body of a request before its validation, or returns false and a reason. */
-    bool (*prepare_body)(json_t *body, char reason[SCHEMA_REASON_SIZE]);
+    bool (*prepare_body)(json_t *body, struct error *reason);
     /* Adapts a complete response, which holds a result or problem details, to the client. */
     void (*finish)(const struct http_request *request, struct http_response *response);
     /* Does not apply to DELETE, where an empty variable in a script would select more than was meant. */

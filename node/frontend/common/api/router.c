@@ -48,7 +48,7 @@ const struct api_operation *api_route(const struct api_dialect *dialect, const s
 /* ---- arguments ---- */
 
 static bool add_parameter(json_t *parameters, const struct api_operation *o, const char *name,
-                          const char *encoded, size_t encoded_size, char *reason)
+                          const char *encoded, size_t encoded_size, struct error *reason)
 {
     static const struct field unknown = STRING("", OPTIONAL, "");
     const struct field *field = schema_find(o->parameters, name);
@@ -62,12 +62,12 @@ static bool add_parameter(json_t *parameters, const struct api_operation *o, con
              0)
         problem = "is not UTF-8";
     if (problem != NULL)
-        snprintf(reason, SCHEMA_REASON_SIZE, "the parameter \"%.100s\" %s", name, problem);
+        error_set(reason, ERR_INVALID_ARGUMENT, "the parameter \"%.100s\" %s", name, problem);
     return problem == NULL;
 }
 
 static bool add_path_parameters(json_t *parameters, const struct api_operation *o, const char *path,
-                                char *reason)
+                                struct error *reason)
 {
     for (const char *pattern = o->path; *pattern != '\0';) {
         size_t pattern_size = segment_size(++pattern), size = segment_size(++path);
@@ -85,7 +85,7 @@ static bool add_path_parameters(json_t *parameters, const struct api_operation *
 
 static bool add_query_parameters(json_t *parameters, const struct api_dialect *dialect,
                                  const struct api_operation *o, const struct http_request *request,
-                                 char *reason)
+                                 struct error *reason)
 {
     for (unsigned i = 0; i < request->query_count; i++) {
         const struct http_parameter *p = &request->query[i];
@@ -114,7 +114,7 @@ static void inherit_header(void *data, const char *name, const char *value)
 /* The ids become part of the body, so they reach whichever node executes the operation. The operations that
  * publish are those that take an idempotency key. */
 static bool add_trace_context(json_t *body, const struct api_operation *o, const struct http_request *request,
-                              char *reason)
+                              struct error *reason)
 {
     struct inheritance inheritance = {.body = body};
     json_t *headers = json_object_get(body, "headers");
@@ -126,8 +126,8 @@ static bool add_trace_context(json_t *body, const struct api_operation *o, const
         own_kinds |= trace_context_kind_of(json_object_iter_key(at), strlen(json_object_iter_key(at)));
     trace_context_inherit(request, own_kinds, inherit_header, &inheritance);
     if (inheritance.rejected != NULL)
-        snprintf(reason, SCHEMA_REASON_SIZE, "the HTTP header with the %s must be UTF-8",
-                 inheritance.rejected);
+        error_set(reason, ERR_INVALID_ARGUMENT, "the HTTP header with the %s must be UTF-8",
+                  inheritance.rejected);
     return inheritance.rejected == NULL;
 }
 
@@ -149,21 +149,21 @@ static json_t *select_declared(json_t *arguments, const struct api_operation *o,
 /* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}, except
  * where that would store an empty message. */
 static bool add_body(json_t *arguments, const struct api_dialect *dialect, const struct api_operation *o,
-                     const struct http_request *request, char *reason)
+                     const struct http_request *request, struct error *reason)
 {
     const struct bytes *text = &request->body;
     if (text->size == 0 && schema_find(o->body, "value") != NULL) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "the body is empty; send JSON such as {\"value\": \"text\"}");
+        error_set(reason, ERR_INVALID_ARGUMENT, "the body is empty; send JSON such as {\"value\": \"text\"}");
         return false;
     }
     if (schema_find(o->body, ARGUMENT_TEXT) != NULL) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "the body must be UTF-8");
+        error_set(reason, ERR_INVALID_ARGUMENT, "the body must be UTF-8");
         return json_object_set_new(arguments, ARGUMENT_TEXT,
                                    json_stringn((const char *)text->data, text->size)) == 0;
     }
     if (json_count_values(text->data, text->size) > JSON_ARGUMENT_VALUES_MAX) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "the body may have at most %d JSON values; split the request",
-                 JSON_ARGUMENT_VALUES_MAX);
+        error_set(reason, ERR_INVALID_ARGUMENT, "the body may have at most %d JSON values; split the request",
+                  JSON_ARGUMENT_VALUES_MAX);
         return false;
     }
     json_error_t error;
@@ -175,8 +175,8 @@ static bool add_body(json_t *arguments, const struct api_dialect *dialect, const
         char *quotation = strstr(error.text, " near '");
         if (quotation != NULL)
             *quotation = '\0';
-        snprintf(reason, SCHEMA_REASON_SIZE, "the body is not a JSON object: line %d, column %d: %s",
-                 error.line, error.column, error.text);
+        error_set(reason, ERR_INVALID_ARGUMENT, "the body is not a JSON object: line %d, column %d: %s",
+                  error.line, error.column, error.text);
         return false;
     }
     if (dialect->is_lenient && json_is_object(body))
@@ -190,36 +190,37 @@ static bool add_body(json_t *arguments, const struct api_dialect *dialect, const
 
 /* Other operations reject a key, because the client would wrongly believe that a retry is safe. */
 static bool add_idempotency_key(json_t *arguments, const struct api_operation *o, const char *key,
-                                char *reason)
+                                struct error *reason)
 {
     if (key == NULL || strcmp(o->method, "POST") != 0)
         return true;
     if (!o->takes_idempotency_key)
-        snprintf(reason, SCHEMA_REASON_SIZE, "this operation does not support the header Idempotency-Key");
+        error_set(reason, ERR_INVALID_ARGUMENT, "this operation does not support the header Idempotency-Key");
     else if (key[0] == '\0' || strlen(key) > IDEMPOTENCY_KEY_MAX ||
              json_object_set_new(arguments, ARGUMENT_IDEMPOTENCY_KEY, json_string(key)) != 0)
-        snprintf(reason, SCHEMA_REASON_SIZE, "Idempotency-Key must have 1 to %d bytes of UTF-8",
-                 IDEMPOTENCY_KEY_MAX);
+        error_set(reason, ERR_INVALID_ARGUMENT, "Idempotency-Key must have 1 to %d bytes of UTF-8",
+                  IDEMPOTENCY_KEY_MAX);
     else
         return true;
     return false;
 }
 
-static bool add_last_event_id(json_t *arguments, const struct api_operation *o, const char *id, char *reason)
+static bool add_last_event_id(json_t *arguments, const struct api_operation *o, const char *id,
+                              struct error *reason)
 {
     if (id == NULL || !o->is_stream ||
         json_object_set_new(arguments, ARGUMENT_LAST_EVENT_ID, json_string(id)) == 0)
         return true;
-    snprintf(reason, SCHEMA_REASON_SIZE, "Last-Event-ID must be UTF-8");
+    error_set(reason, ERR_INVALID_ARGUMENT, "Last-Event-ID must be UTF-8");
     return false;
 }
 
 json_t *api_collect_arguments(const struct api_dialect *dialect, const struct api_operation *operation,
                               const struct http_request *request, const char *last_event_id,
-                              char reason[SCHEMA_REASON_SIZE])
+                              struct error *reason)
 {
     json_t *arguments = json_object();
-    reason[0] = '\0';
+    error_clear(reason);
     if (add_path_parameters(arguments, operation, request->path, reason) &&
         add_query_parameters(arguments, dialect, operation, request, reason) &&
         add_last_event_id(arguments, operation, last_event_id, reason) &&

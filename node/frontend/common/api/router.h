@@ -10,6 +10,6 @@ const struct api_operation *api_route(const struct api_dialect *dialect, const s
 /* Returns new, valid arguments for api_call_start, or NULL and a reason. */
 json_t *api_collect_arguments(const struct api_dialect *dialect, const struct api_operation *operation,
                               const struct http_request *request, const char *last_event_id,
-                              char reason[SCHEMA_REASON_SIZE]);
+                              struct error *reason);
 
 #endif

@@ -76,7 +76,7 @@ static bool is_unset(json_t *value)
 }
 
 /* Many clients send every member that they know, even those of features that are not in use. */
-static bool prepare_body(json_t *body, char reason[SCHEMA_REASON_SIZE])
+static bool prepare_body(json_t *body, struct error *reason)
 {
     const char *name;
     json_t *value;
@@ -87,8 +87,8 @@ static bool prepare_body(json_t *body, char reason[SCHEMA_REASON_SIZE])
     }
     for (size_t i = 0; i < COUNT(unsupported_members); i++) {
         if (json_object_get(body, unsupported_members[i]) != NULL) {
-            snprintf(reason, SCHEMA_REASON_SIZE, "\"%s\" is not supported by this schema registry; omit it",
-                     unsupported_members[i]);
+            error_set(reason, ERR_INVALID_ARGUMENT,
+                      "\"%s\" is not supported by this schema registry; omit it", unsupported_members[i]);
             return false;
         }
     }

@@ -133,17 +133,17 @@ static void add_rule(struct request *r, struct creation *c,
                      const struct kafka_create_acls_request_creation *m,
                      struct kafka_create_acls_response_result *result)
 {
-    char message[256] = BAD_TEXT;
+    struct error error = {ERR_INVALID_ARGUMENT, .message = BAD_TEXT};
     struct acl rule = {.resource = read_resource(m->resource_type),
                        .pattern = (enum acl_pattern)m->resource_pattern_type,
                        .operation = read_operation(m->operation),
                        .permission = (enum acl_permission)m->permission_type};
     if (read_text(r, m->resource_name, &rule.name) && read_text(r, m->principal, &rule.principal) &&
-        read_text(r, m->host, &rule.host) && admin_check_acl(&rule, message, sizeof(message)) == 0)
+        read_text(r, m->host, &rule.host) && admin_check_acl(&rule, &error) == 0)
         c->rules[c->count++] = rule;
     else
-        *result =
-            (struct kafka_create_acls_response_result){KAFKA_ERR_INVALID_REQUEST, keep_text(r, message)};
+        *result = (struct kafka_create_acls_response_result){KAFKA_ERR_INVALID_REQUEST,
+                                                             keep_text(r, error.message)};
 }
 
 static void begin_creation(struct admin_item *item, size_t index)

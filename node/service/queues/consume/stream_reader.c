@@ -215,13 +215,12 @@ static void deliver(struct stream_reader *r)
 /* ---- runs ---- */
 
 /* Returns 0 if the reader can continue. */
-static int check(struct stream_reader *r, char *message, size_t size)
+static int check(struct stream_reader *r, struct error *error)
 {
     const struct service *s = r->router->service;
-    if (s->is_stopped || r->router->is_stopped) {
-        snprintf(message, size, "%s", error_text(ERR_SHUTTING_DOWN));
-        return ERR_SHUTTING_DOWN;
-    }
+    if (s->is_stopped || r->router->is_stopped)
+        return error_set_code(error, ERR_SHUTTING_DOWN);
+
     const struct metadata *m = router_metadata(r->router);
     const char *topic = r->options.topic, *rejection = NULL;
     const struct queue_meta *stream = topic == NULL ? metadata_queue_by_id(m, r->options.queue_id) : NULL;
@@ -238,32 +237,33 @@ static int check(struct stream_reader *r, char *message, size_t size)
         status = ERR_UNKNOWN_TOPIC;
 
     if (status == ERR_QUEUE_DENIED && stream != NULL)
-        snprintf(message, size, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, name,
-                 stream->vhost);
+        (void)error_set(error, status, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user,
+                        name, stream->vhost);
     else if (status == ERR_TOPIC_DENIED && topic != NULL)
-        snprintf(message, size, "user '%s' may not read topic '%s'", r->session->user, topic);
+        (void)error_set(error, status, "user '%s' may not read topic '%s'", r->session->user, topic);
     else if (status == ERR_CORRUPT)
-        snprintf(message, size, "%s", LOST_RECORDS_MESSAGE);
+        (void)error_set(error, status, "%s", LOST_RECORDS_MESSAGE);
     else if (status == ERR_OVERLOADED)
-        snprintf(message, size, "%s", r->denial);
+        (void)error_set(error, status, "%s", r->denial);
     else if (name != NULL && (status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED))
-        snprintf(message, size, "%s '%s' %s offset %" PRId64 "; start at another one",
-                 stream != NULL ? "stream" : "topic", name,
-                 status == ERR_UNSUPPORTED ? "cannot be decoded at" : "has lost its end, and ends before",
-                 r->offset);
+        (void)error_set(error, status, "%s '%s' %s offset %" PRId64 "; start at another one",
+                        stream != NULL ? "stream" : "topic", name,
+                        status == ERR_UNSUPPORTED ? "cannot be decoded at"
+                                                  : "has lost its end, and ends before",
+                        r->offset);
     else if (status != 0)
-        snprintf(message, size, "%s", rejection != NULL ? rejection : error_text(status));
+        (void)error_set(error, status, "%s", rejection != NULL ? rejection : error_text(status));
     return status;
 }
 
 static void advance(struct stream_reader *r)
 {
-    char message[1024];
-    int status = check(r, message, sizeof message);
+    struct error error;
+    int status = check(r, &error);
     if (status != 0) {
         stop(r);
         drop_page(r);
-        r->options.ended(r->options.data, status, message);
+        r->options.ended(r->options.data, status, error_describe(&error));
         return;
     }
     bool needs_end = r->state == READER_OPEN && r->source.drained != NULL && r->drain_end < 0;

@@ -9,7 +9,6 @@
 #include "node/session/access.h"
 #include "node/session/author.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -175,7 +174,7 @@ static bool is_equal(const Flotilla__MoveTaskRecord *task, const struct move_tas
 static void wait_or_reject(struct call *c, const Flotilla__MoveTaskRecord *active)
 {
     struct service *s = c->session->service;
-    char message[ERROR_MESSAGE_SIZE];
+    struct error error;
     bool may_end_soon =
         active->state == MOVE_TASK_CANCELING ||
         (active->rate == 0 && cluster_time_ms(s->cluster) - active->started_ms < BRIEF_TASK_MS);
@@ -183,10 +182,11 @@ static void wait_or_reject(struct call *c, const Flotilla__MoveTaskRecord *activ
         find_queue_later(c);
         return;
     }
-    snprintf(message, sizeof(message),
-             "queue '%s' already has the active redrive %" PRIx64 "; wait for it, or cancel it",
-             c->req->queue, active->id);
-    finish(c, ERR_IN_USE, message);
+
+    (void)error_set(&error, ERR_IN_USE,
+                    "queue '%s' already has the active redrive %" PRIx64 "; wait for it, or cancel it",
+                    c->req->queue, active->id);
+    finish(c, ERR_IN_USE, error.message);
 }
 
 static void on_target_found(struct definition_req *lookup, int status)
@@ -205,13 +205,10 @@ static void on_target_found(struct definition_req *lookup, int status)
         describe(c);
 }
 
-static int check_selector(const char *text, char *message, size_t size)
+static int check_selector(const char *text, struct error *error)
 {
-    struct error error;
     struct selector *selector = NULL;
-    int status = text[0] != '\0'
-                     ? error_to_buffer(selector_compile(text, &selector, &error), &error, message, size)
-                     : 0;
+    int status = text[0] != '\0' ? selector_compile(text, &selector, error) : 0;
     selector_destroy(selector);
     return status;
 }
@@ -220,7 +217,7 @@ static void check_start(struct call *c, const struct queue_meta *q)
 {
     const Flotilla__MoveTaskRecord *same = queue_move_task(q, c->req->task_id);
     struct error error;
-    int status = check_selector(text_of(c->spec.selector), error.message, sizeof(error.message));
+    int status = check_selector(text_of(c->spec.selector), &error);
     if (same != NULL && is_equal(same, &c->spec))
         finish(c, 0, "");
     else if (same != NULL)
@@ -229,7 +226,7 @@ static void check_start(struct call *c, const struct queue_meta *q)
         finish(c, ERR_INVALID_ARGUMENT,
                "a redrive outlives its client, so it cannot read an exclusive queue");
     else if (status != 0)
-        finish(c, status, error.message);
+        finish(c, status, error_describe(&error));
     else if (c->spec.target != NULL)
         queue_find(c->session, &c->lookup, c->req->vhost, c->spec.target, ACL_WRITE, on_target_found);
     else

@@ -17,10 +17,10 @@ static void on_done(void *data, unsigned status, json_t *body)
 
 struct api_call *start(struct pending *p, const struct session *session, const char *id, json_t *arguments)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     json_decref(p->body);
     *p = (struct pending){0};
-    assert_true(operation_accepts(operation_by_id(id), arguments, reason));
+    assert_true(operation_accepts(operation_by_id(id), arguments, &reason));
     return api_call_start(monitoring_of(session->service), operation_by_id(id), session, arguments, 0,
                           on_done, p);
 }

@@ -200,7 +200,7 @@ static void check_quota(void *is_safe, const struct quota_meta *quota)
 
 static bool random_operations_are_safe(void)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     unsigned changes = 0;
     bool is_safe = true;
     random_state = (unsigned)unit_seed();
@@ -217,7 +217,7 @@ static bool random_operations_are_safe(void)
         const struct api_operation *op = random_operation();
         json_t *arguments = add_random_fields(add_random_fields(json_object(), op->parameters), op->body);
         const uint64_t version = metadata_access_version(metadata());
-        if (operation_accepts(op, arguments, reason))
+        if (operation_accepts(op, arguments, &reason))
             call(&bob, op->id, json_deep_copy(arguments));
         if (metadata_access_version(metadata()) != version && !result_has("\"total\":0")) {
             const json_t *user =

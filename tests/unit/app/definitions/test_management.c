@@ -235,7 +235,7 @@ static void try_to_change_management(const struct object *o)
         {"managed-by", "thief", "{'managed_by': 'thief'}"},
         {"attribute.nats.deny_purge", "false", "{'attributes': {'nats.deny_purge': 'false'}}"}};
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
-        char reason[SCHEMA_REASON_SIZE];
+        struct error reason;
         (void)call(&admin, "applyDefinitions",
                    document(document_with(o, changes[i][0], changes[i][1]), false));
         assert_true(result_has("cannot change after the creation"));
@@ -244,7 +244,7 @@ static void try_to_change_management(const struct object *o)
         if (o->kind == EXCHANGE)
             assert_int_equal(alter(o, json_incref(change)), ERR_DEFINITION_DIFFERS);
         else
-            assert_false(operation_accepts(operation_by_id(kinds[o->kind].alter), change, reason));
+            assert_false(operation_accepts(operation_by_id(kinds[o->kind].alter), change, &reason));
         json_decref(change);
     }
 }

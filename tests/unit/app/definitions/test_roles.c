@@ -195,10 +195,10 @@ static void call_every_operation(const char *role)
     create_canaries();
     session_set_roles(&bob, role);
     for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++) {
-        char reason[SCHEMA_REASON_SIZE];
+        struct error reason;
         json_t *arguments = arguments_for(o);
-        if (!operation_accepts(o, arguments, reason)) {
-            print_error("%s needs special arguments: %s\n", o->id, reason);
+        if (!operation_accepts(o, arguments, &reason)) {
+            print_error("%s needs special arguments: %s\n", o->id, reason.message);
             json_decref(arguments);
             faults++;
             continue;

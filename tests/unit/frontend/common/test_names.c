@@ -301,9 +301,9 @@ static void test_read_without_a_majority_fails_within_its_timeout(void **state)
     (void)state;
     enum { TIMEOUT_MS = 4000 };
     struct session session;
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     unsigned of_known = 0, of_unknown = 0;
-    const struct api_operation *browse = operation_for_client("browseQueue", reason);
+    const struct api_operation *browse = operation_for_client("browseQueue", &reason);
     session_init_internal(&session, &cluster->nodes[0]->service.sessions);
     CHANGE("putQueue", "{'queue': 'q'}");
     lose_majority();

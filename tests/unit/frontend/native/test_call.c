@@ -228,13 +228,13 @@ static void test_node_that_is_behind_finds_a_new_topic(void **state)
 static void test_result_with_an_undeclared_member_disagrees_with_every_operation(void **state)
 {
     (void)state;
-    char reason[SCHEMA_REASON_SIZE];
+    struct error reason;
     json_t *result = json_pack("{si}", "undeclared", 1),
            *stream = json_pack("{s[{sO}]}", "events", "data", result);
     const struct api_operation *o;
     for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++) {
-        assert_false(operation_describes(o, o->is_stream ? stream : result, reason));
-        assert_non_null(strstr(reason, "undeclared"));
+        assert_false(operation_describes(o, o->is_stream ? stream : result, &reason));
+        assert_non_null(strstr(reason.message, "undeclared"));
     }
     json_decref(stream);
     json_decref(result);
