@@ -2,6 +2,7 @@
  * clients. */
 #include "node/coordinator/coordinator.h"
 
+#include "node/base/assert.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/coordinator/native/engine_classic.h"
 #include "node/coordinator/state.h"
@@ -98,7 +99,9 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     list_remove(&f->node);
     const char *converted = c != NULL ? engine_transition_converts(f->transition) : NULL;
     if (converted != NULL) {
-        c->converting_bytes -= engine_transition_records(f->transition)->bytes.size;
+        size_t bytes = engine_transition_records(f->transition)->bytes.size;
+        ASSERT(c->converting_bytes >= bytes);
+        c->converting_bytes -= bytes;
         /* Whatever the direction and the outcome, the table now shows whether the group is a classic one. */
         classic_coordinator_load_group(c->classic, converted);
     }

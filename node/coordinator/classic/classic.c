@@ -1,6 +1,7 @@
 /* Implements the classic state machine's lifecycle, timeouts and transitions, and all requests except
  * JoinGroup. */
 #include "node/coordinator/classic/classic.h"
+#include "node/base/assert.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
@@ -25,9 +26,10 @@ static void load_member(struct classic_group *g, const Flotilla__ClassicMember *
     classic_member_describe(m, &description);
     classic_member_assign(m, (struct classic_bytes){from->assignment.data, from->assignment.len});
     m->last_seen_ms = now_ms;
-    m->synced = true;
     m->generation = from->generation;
+
     classic_group_add(g, m);
+    sm_move(&m->sm, CLASSIC_MEMBER_SYNCED);
 }
 
 static void load_group(struct classic *c, const char *name, const Flotilla__ClassicValue *value,
@@ -74,13 +76,8 @@ bool classic_table_has_capacity(const struct classic *c, size_t bytes)
 
 static void fail_waiting_requests(struct classic_group *g, int16_t error)
 {
-    LIST_FOR_EACH (node, &g->members) {
-        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
-        if (m->joining)
-            classic_fail_join(g, m, error);
-        if (m->syncing)
-            classic_respond_sync(g, m, error);
-    }
+    LIST_FOR_EACH (node, &g->members)
+        classic_fail_waiting(g, LIST_ITEM(node, struct classic_member, node), error);
 }
 
 void classic_destroy(struct classic *c)
@@ -203,19 +200,16 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
 static void update_sync_deadline(struct classic_group *g)
 {
     LIST_FOR_EACH (node, &g->members)
-        if (!LIST_ITEM(node, struct classic_member, node)->synced)
+        if (classic_member_owes_sync(LIST_ITEM(node, struct classic_member, node)))
             return;
     g->sync_ms = 0;
 }
 
 static void delay_sync(struct classic_group *g, struct classic_member *m, const struct classic_sync *sync)
 {
-    if (m->syncing)
-        /* The retry replaces the earlier request. */
+    if (classic_member_is_syncing(m)) /* The retry replaces the earlier request. */
         classic_respond_sync(g, m, KAFKA_ERR_REBALANCE_IN_PROGRESS);
-    m->syncing = true;
-    m->synced = true;
-    m->sync_request = sync->request;
+    classic_member_begin_sync(m, sync->request);
     update_sync_deadline(g);
 }
 
@@ -246,11 +240,17 @@ void classic_sync(struct classic *c, const struct classic_sync *sync, uint64_t n
         reject_sync(c, sync->request, error);
         return;
     }
+
     m->last_seen_ms = now_ms;
+    if (g->state == CLASSIC_STABLE) {
+        classic_member_note_sync(m);
+        update_sync_deadline(g);
+        classic_send_assignment(g, m, sync->request, KAFKA_ERR_NONE);
+        return;
+    }
+
     delay_sync(g, m, sync);
-    if (g->state == CLASSIC_STABLE)
-        classic_respond_sync(g, m, KAFKA_ERR_NONE);
-    else if (strcmp(m->id, g->leader) == 0 && !g->persisting)
+    if (strcmp(m->id, g->leader) == 0 && !g->persisting)
         take_assignments(g, sync, now_ms);
 }
 
@@ -320,13 +320,10 @@ void classic_stop_wait(struct classic *c, const char *group, void *request, uint
         return;
     LIST_FOR_EACH (node, &g->members) {
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
-        if (m->join_request != request && m->sync_request != request)
+        if (m->request != request)
             continue;
         m->last_seen_ms = now_ms;
-        if (m->join_request == request)
-            m->join_request = NULL;
-        else
-            m->sync_request = NULL;
+        m->request = NULL;
     }
 }
 
@@ -335,7 +332,7 @@ void classic_stop_wait(struct classic *c, const char *group, void *request, uint
 /* Returns true if the member is waiting for a response. Its session does not expire in the meantime. */
 static bool is_waiting(const struct classic_member *m)
 {
-    return (m->joining && m->join_request != NULL) || (m->syncing && m->sync_request != NULL);
+    return m->request != NULL;
 }
 
 static void expire_pending(struct classic_group *g, uint64_t now_ms)
@@ -367,7 +364,7 @@ static void remove_unsynced_member(struct classic_group *g, uint64_t now_ms)
     for (struct list *node = list_first(&g->members), *next; node != &g->members; node = next) {
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         next = node->next;
-        if (m->synced || m->joining)
+        if (!sm_is(&m->sm, CLASSIC_MEMBER_JOINED))
             continue;
         classic_member_evict(g, m, "member removed: no SyncGroup before the rebalance timeout", now_ms);
         return; /* The removal started a rebalance, which handles any other late members. */
@@ -415,6 +412,7 @@ uint64_t classic_run(struct classic *c, uint64_t now_ms)
     for (struct heap_timer *due; (due = timer_heap_pop(&c->checks, now_ms, end_sequence)) != NULL;) {
         struct classic_group *g = container_of(due, struct classic_group, check);
         run_group(g, now_ms);
+        classic_group_check(g);
         timer_heap_start(&c->checks, due, max_u64(next_deadline(g), now_ms));
         bool unused = g->state == CLASSIC_EMPTY && g->generation == 0 && g->pending == NULL;
         if (unused) /* The group never had members, only member ids that were issued and not used. */
@@ -454,7 +452,7 @@ static void replacement_done(struct classic_group *g, const struct classic_trans
                              int16_t error, uint64_t now_ms)
 {
     struct classic_member *m = classic_group_member(g, transition->replaced);
-    if (m == NULL || !m->joining || g->state != CLASSIC_STABLE)
+    if (m == NULL || !classic_member_is_joining(m) || g->state != CLASSIC_STABLE)
         return;
     if (error != KAFKA_ERR_NONE) {
         classic_fail_join(g, m, error);
@@ -496,6 +494,7 @@ void classic_transition_done(struct classic_transition *transition, int16_t erro
     struct classic_group *g = c != NULL ? classic_group_modify(c, transition->group) : NULL;
     if (c != NULL) {
         list_remove(&transition->node);
+        ASSERT(c->in_flight_bytes >= transition->added_bytes);
         c->in_flight_bytes -= transition->added_bytes;
     }
     if (g != NULL && transition->assigns)

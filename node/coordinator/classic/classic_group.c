@@ -58,6 +58,26 @@ void classic_group_destroy(struct classic_group *g)
     free(g);
 }
 
+void classic_group_check(const struct classic_group *g)
+{
+    size_t count = 0;
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
+        ASSERT(!sm_is(&m->sm, CLASSIC_MEMBER_NEW));
+        ASSERT(g->state == CLASSIC_COMPLETING ? !classic_member_is_joining(m)
+                                              : !classic_member_is_syncing(m));
+        count++;
+    }
+    ASSERT(count == g->member_count);
+
+    /* A preparing group without members may be waiting for a pending id. */
+    ASSERT(g->state == CLASSIC_PREPARING || (g->state == CLASSIC_EMPTY) == (count == 0));
+    ASSERT(g->state != CLASSIC_COMPLETING || classic_group_member(g, g->leader) != NULL);
+    ASSERT(!g->persisting || g->state == CLASSIC_COMPLETING);
+    ASSERT(g->sync_ms == 0 || g->state == CLASSIC_COMPLETING || g->state == CLASSIC_STABLE);
+    ASSERT(g->extends_until_ms == 0 || g->state == CLASSIC_PREPARING);
+}
+
 struct classic_member *classic_group_member(const struct classic_group *g, const char *id)
 {
     struct classic_member *m;
@@ -90,6 +110,7 @@ void classic_group_rename(struct classic_group *g, struct classic_member *m, con
 
 void classic_group_remove(struct classic_group *g, struct classic_member *m)
 {
+    ASSERT(!classic_member_is_joining(m) && !classic_member_is_syncing(m));
     list_remove(&m->node);
     g->member_count--;
     HASH_DELETE(by_id, g->by_id, m);
@@ -177,6 +198,7 @@ static size_t vote_of(const struct classic_member *m, const struct classic_membe
 /* Each member votes for the first of its protocols that all members support. */
 const char *classic_group_vote(const struct classic_group *g)
 {
+    ASSERT(g->member_count > 0);
     const struct classic_member *first = LIST_ITEM(list_first(&g->members), struct classic_member, node);
     size_t votes[CLASSIC_PROTOCOLS_MAX + 1] = {0}, best = 0;
     bool common[CLASSIC_PROTOCOLS_MAX];
@@ -231,16 +253,16 @@ static bool stop_at_partition(void *data, const struct consumer_topic *topic)
 }
 
 /* Returns true if the member waits for a generation and holds no partitions. It may not know its id yet. */
-static bool is_newcomer(const struct classic_group *g, const struct classic_member *m)
+static bool is_unassigned(const struct classic_group *g, const struct classic_member *m)
 {
     const struct owned_bytes *metadata = classic_member_metadata(m, g->protocol);
     struct kafka_string rack;
     return metadata == NULL ||
-           (m->joining && m->assignment.size == 0 &&
+           (classic_member_is_joining(m) && m->assignment.size == 0 &&
             consumer_subscription_read_owned(metadata->data, metadata->size, stop_at_partition, NULL, &rack));
 }
 
-static Flotilla__ClassicValue *describe(const struct classic_group *g, bool with_newcomers)
+static Flotilla__ClassicValue *describe(const struct classic_group *g, bool with_unassigned)
 {
     Flotilla__ClassicValue value = FLOTILLA__CLASSIC_VALUE__INIT;
     Flotilla__ClassicMember *members = memory_alloc((g->member_count + 1) * sizeof(*members));
@@ -253,7 +275,7 @@ static Flotilla__ClassicValue *describe(const struct classic_group *g, bool with
     value.members = list;
     LIST_FOR_EACH (node, &g->members) {
         const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
-        if (!with_newcomers && is_newcomer(g, m))
+        if (!with_unassigned && is_unassigned(g, m))
             continue;
         list[value.n_members] = &members[value.n_members];
         describe_member(g, m, list[value.n_members++]);

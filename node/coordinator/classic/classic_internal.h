@@ -3,6 +3,7 @@
 #define COORDINATOR_CLASSIC_CLASSIC_INTERNAL_H
 
 #include "node/base/list.h"
+#include "node/base/state_machine.h"
 #include "node/coordinator/classic/classic.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/timer_heap.h"
@@ -17,7 +18,28 @@ struct owned_protocol {
     struct owned_bytes metadata;
 };
 
+/* The life cycle of a member. It can be removed in any state, after the response to its waiting request.
+ *
+ *             JoinGroup             response             SyncGroup             response
+ *    NEW -----------------> JOINING --------> JOINED -----------------> SYNCING --------> SYNCED
+ *                              ^ ^            |    ^                                      |  | ^
+ *                              | +- JoinGroup +    +--- a generation starts without it ---+  | | response
+ *                              |                                                   JoinGroup v |
+ *                              +-------------------- a generation starts ---------------- REJOINING
+ *
+ * A stable group responds to SyncGroup immediately, so its members skip SYNCING. */
+enum classic_member_state {
+    CLASSIC_MEMBER_NEW,       /* It is about to join, or is loaded from the table and becomes SYNCED. */
+    CLASSIC_MEMBER_JOINING,   /* Its JoinGroup waits, and it will owe a SyncGroup. */
+    CLASSIC_MEMBER_JOINED,    /* It owes the SyncGroup of this generation. */
+    CLASSIC_MEMBER_SYNCING,   /* Its SyncGroup waits until the leader's assignment is committed. */
+    CLASSIC_MEMBER_SYNCED,    /* It has sent the SyncGroup of this generation, and no request waits. */
+    CLASSIC_MEMBER_REJOINING, /* Its JoinGroup waits, and it owes no SyncGroup unless a generation starts. */
+};
+
 struct classic_member {
+    struct state_machine sm;
+    void *request;      /* The request that waits. NULL if there is none, or if its connection has closed. */
     struct list node;   /* Link in the group's member list, in join order. */
     size_t *node_bytes; /* Node-wide memory counter, which includes `held_bytes`. */
     size_t held_bytes;
@@ -31,13 +53,23 @@ struct classic_member {
     struct owned_bytes assignment;
     int32_t generation; /* If not 0, it replaces the group's until the next one; see ClassicMember. */
     uint64_t last_seen_ms;
-    bool joining; /* True while a JoinGroup is waiting. join_request is NULL if its connection closed. */
-    void *join_request;
-    bool syncing; /* True while a SyncGroup is waiting. sync_request is NULL if its connection closed. */
-    void *sync_request;
-    bool synced; /* True if the member has sent SyncGroup in this generation. */
     UT_hash_handle by_id, by_instance;
 };
+
+static inline bool classic_member_is_joining(const struct classic_member *m)
+{
+    return sm_is_any(&m->sm, SM_BIT(CLASSIC_MEMBER_JOINING) | SM_BIT(CLASSIC_MEMBER_REJOINING));
+}
+
+static inline bool classic_member_is_syncing(const struct classic_member *m)
+{
+    return sm_is(&m->sm, CLASSIC_MEMBER_SYNCING);
+}
+
+static inline bool classic_member_owes_sync(const struct classic_member *m)
+{
+    return sm_is_any(&m->sm, SM_BIT(CLASSIC_MEMBER_JOINING) | SM_BIT(CLASSIC_MEMBER_JOINED));
+}
 
 /* A member id that was issued with MEMBER_ID_REQUIRED and has not been used to join yet. */
 struct classic_pending {
@@ -103,6 +135,15 @@ bool classic_table_has_capacity(const struct classic *c, size_t bytes);
 struct classic_member *classic_member_create(const struct classic *c, const char *id,
                                              const char *instance_id);
 void classic_member_destroy(struct classic_member *m);
+/* Both make a request wait. No other request of the member may be waiting. */
+void classic_member_begin_join(struct classic_member *m, void *request);
+void classic_member_begin_sync(struct classic_member *m, void *request);
+/* Ends the wait of a JoinGroup or SyncGroup. Returns the request, or NULL if its connection has closed. */
+void *classic_member_end_wait(struct classic_member *m);
+/* Records a SyncGroup that does not wait. */
+void classic_member_note_sync(struct classic_member *m);
+/* Makes the member owe the SyncGroup of a new generation. */
+void classic_member_enter_generation(struct classic_member *m);
 void classic_member_describe(struct classic_member *m, const struct classic_join *join);
 void classic_member_assign(struct classic_member *m, struct classic_bytes assignment);
 size_t classic_join_size(const struct classic_join *join);
@@ -121,6 +162,8 @@ const struct classic_group *classic_group_find(const struct classic *c, const ch
 struct classic_group *classic_group_modify(struct classic *c, const char *name);
 struct classic_group *classic_group_create(struct classic *c, const char *name);
 void classic_group_destroy(struct classic_group *g);
+/* Asserts that the group's state agrees with its members'. That holds between two events. */
+void classic_group_check(const struct classic_group *g);
 struct classic_member *classic_group_member(const struct classic_group *g, const char *id);
 struct classic_member *classic_group_instance(const struct classic_group *g, const char *instance_id);
 void classic_group_add(struct classic_group *g, struct classic_member *m);
@@ -156,6 +199,8 @@ bool classic_restart_keeps_assignment(const struct classic_group *g, const struc
 
 /* Starts a rebalance after a membership change, or continues the current one. */
 void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms);
+/* Discards the assignment that a COMPLETING group is waiting for, and fails the SyncGroup requests. */
+void classic_abandon_assignment(struct classic_group *g);
 /* Completes the join phase if all members have joined and the initial delay has ended. */
 void classic_try_complete(struct classic_group *g, uint64_t now_ms);
 /* Ends the join phase and removes the dynamic members that have not joined. */
@@ -165,7 +210,12 @@ void classic_member_evict(struct classic_group *g, struct classic_member *m, con
 void classic_fail_join(struct classic_group *g, struct classic_member *m, int16_t error);
 void classic_respond_join(struct classic_group *g, struct classic_member *m,
                           const struct classic_joined *response);
+/* Sends the member's assignment or an error in response to `request`, unless that is NULL. */
+void classic_send_assignment(struct classic_group *g, const struct classic_member *m, void *request,
+                             int16_t error);
 void classic_respond_sync(struct classic_group *g, struct classic_member *m, int16_t error);
+/* Fails the member's waiting request, if it has one. */
+void classic_fail_waiting(struct classic_group *g, struct classic_member *m, int16_t error);
 void classic_respond_syncs(struct classic_group *g, int16_t error);
 /* Sends an error response to a JoinGroup request immediately. */
 void classic_reject_join(struct classic *c, void *request, int16_t error, const char *member_id);

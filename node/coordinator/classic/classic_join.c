@@ -43,11 +43,9 @@ static void issue_member_id(const struct joining *j)
 
 static void delay_join(const struct joining *j, struct classic_member *m)
 {
-    if (m->joining)
-        /* The retry replaces the earlier request. */
+    if (classic_member_is_joining(m)) /* The retry replaces the earlier request. */
         classic_fail_join(j->group, m, KAFKA_ERR_REBALANCE_IN_PROGRESS);
-    m->joining = true;
-    m->join_request = j->join->request;
+    classic_member_begin_join(m, j->join->request);
 }
 
 static void add(const struct joining *j, const char *id)
@@ -74,6 +72,9 @@ static void add_new(const struct joining *j)
 
 static void rejoin_changed(const struct joining *j, struct classic_member *m, const char *reason)
 {
+    if (classic_member_is_syncing(m))
+        classic_abandon_assignment(j->group);
+
     classic_member_describe(m, j->join);
     delay_join(j, m);
     classic_rebalance(j->group, reason, j->now_ms);
@@ -125,15 +126,6 @@ static void rejoin(const struct joining *j, struct classic_member *m)
 
 /* ---- static members ---- */
 
-/* Fails the waiting requests of the old process, in case it is still running. */
-static void fence(struct classic_group *g, struct classic_member *m)
-{
-    if (m->joining)
-        classic_fail_join(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
-    if (m->syncing)
-        classic_respond_sync(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
-}
-
 /* Lets a restarted static member take over its previous entry under a new member id. */
 static void replace(const struct joining *j, struct classic_member *m)
 {
@@ -142,19 +134,22 @@ static void replace(const struct joining *j, struct classic_member *m)
     bool leads = strcmp(m->id, g->leader) == 0;
     bool keeps_assignment = classic_restart_keeps_assignment(g, m, j->join);
     char *old_leader = memory_strdup(g->leader);
+
     new_id(j, id);
-    fence(g, m);
+    classic_fail_waiting(g, m, KAFKA_ERR_FENCED_INSTANCE_ID); /* The old process may still be running. */
     classic_group_rename(g, m, id);
     if (leads)
         classic_text_set(&g->leader, id);
     m->last_seen_ms = j->now_ms;
     classic_member_describe(m, j->join);
     delay_join(j, m);
+
     if (!keeps_assignment || strcmp(classic_group_vote(g), g->protocol) != 0) {
         free(old_leader);
         classic_rebalance(g, "a static member restarted and the assignment is out of date", j->now_ms);
         return;
     }
+
     struct classic_transition *transition = classic_transition_create(g);
     transition->replaced = memory_strdup(id);
     transition->may_skip_assignment = j->join->may_skip_assignment;

@@ -1,8 +1,72 @@
-/* Stores the metadata and assignment of a classic group member and accounts for their memory. */
+/* A member of a classic group: its life cycle, and its metadata and assignment with their memory. */
+#include "node/base/assert.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
+
+/* ---- the life cycle ---- */
+
+#define TO(state) SM_BIT(CLASSIC_MEMBER_##state)
+static const struct sm_state states[] = {
+    [CLASSIC_MEMBER_NEW] = {"new", TO(JOINING) | TO(SYNCED)},
+    [CLASSIC_MEMBER_JOINING] = {"joining", TO(JOINED) | TO(REJOINING)},
+    [CLASSIC_MEMBER_JOINED] = {"joined", TO(JOINING) | TO(SYNCING) | TO(SYNCED)},
+    [CLASSIC_MEMBER_SYNCING] = {"syncing", TO(SYNCED)},
+    [CLASSIC_MEMBER_SYNCED] = {"synced", TO(REJOINING) | TO(JOINED) | TO(SYNCING)},
+    [CLASSIC_MEMBER_REJOINING] = {"rejoining", TO(JOINING) | TO(SYNCED)},
+};
+#undef TO
+
+static void check_member(const struct state_machine *sm)
+{
+    const struct classic_member *m = container_of(sm, const struct classic_member, sm);
+    ASSERT(m->request == NULL || classic_member_is_joining(m) || classic_member_is_syncing(m));
+    ASSERT(!list_empty(&m->node));
+    ASSERT(m->held_bytes == sizeof(*m) + m->metadata_bytes + m->assignment.size);
+}
+
+static const struct sm_type member_type = SM_TYPE("classic member", states, check_member);
+
+void classic_member_begin_join(struct classic_member *m, void *request)
+{
+    ASSERT(!classic_member_is_joining(m));
+    m->request = request;
+    sm_move(&m->sm, sm_is(&m->sm, CLASSIC_MEMBER_SYNCED) ? CLASSIC_MEMBER_REJOINING : CLASSIC_MEMBER_JOINING);
+}
+
+void classic_member_begin_sync(struct classic_member *m, void *request)
+{
+    m->request = request;
+    sm_move(&m->sm, CLASSIC_MEMBER_SYNCING);
+}
+
+void *classic_member_end_wait(struct classic_member *m)
+{
+    ASSERT(classic_member_is_joining(m) || classic_member_is_syncing(m));
+    void *request = m->request;
+
+    m->request = NULL;
+    sm_move(&m->sm, classic_member_owes_sync(m) ? CLASSIC_MEMBER_JOINED : CLASSIC_MEMBER_SYNCED);
+    return request;
+}
+
+void classic_member_note_sync(struct classic_member *m)
+{
+    if (sm_is(&m->sm, CLASSIC_MEMBER_JOINED))
+        sm_move(&m->sm, CLASSIC_MEMBER_SYNCED);
+    else if (sm_is(&m->sm, CLASSIC_MEMBER_JOINING))
+        sm_move(&m->sm, CLASSIC_MEMBER_REJOINING);
+}
+
+void classic_member_enter_generation(struct classic_member *m)
+{
+    m->generation = 0;
+    if (!classic_member_owes_sync(m))
+        sm_move(&m->sm, classic_member_is_joining(m) ? CLASSIC_MEMBER_JOINING : CLASSIC_MEMBER_JOINED);
+}
+
+/* ---- metadata and assignment ---- */
 
 static void owned_bytes_set(struct owned_bytes *b, struct classic_bytes from)
 {
@@ -21,6 +85,7 @@ struct classic_bytes owned_bytes_view(const struct owned_bytes *b)
 
 static void hold(struct classic_member *m, size_t bytes)
 {
+    ASSERT(*m->node_bytes >= m->held_bytes);
     *m->node_bytes = *m->node_bytes - m->held_bytes + bytes;
     m->held_bytes = bytes;
 }
@@ -28,6 +93,7 @@ static void hold(struct classic_member *m, size_t bytes)
 struct classic_member *classic_member_create(const struct classic *c, const char *id, const char *instance_id)
 {
     struct classic_member *m = memory_zalloc(sizeof(*m));
+    sm_init(&m->sm, &member_type);
     list_init(&m->node);
     m->node_bytes = c->settings.node_bytes;
     m->id = memory_strdup(id);

@@ -1,4 +1,5 @@
 /* Implements the rebalance, which moves a classic group to its next generation. */
+#include "node/base/assert.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -21,43 +22,52 @@ void classic_respond_join(struct classic_group *g, struct classic_member *m,
                           const struct classic_joined *response)
 {
     struct classic *c = g->classic;
-    void *request = m->join_request;
-    m->joining = false;
-    m->join_request = NULL;
+    void *request = classic_member_end_wait(m);
     if (request != NULL)
         c->effects->joined(c->data, request, response);
 }
 
 void classic_fail_join(struct classic_group *g, struct classic_member *m, int16_t error)
 {
-    void *request = m->join_request;
-    m->joining = false;
-    m->join_request = NULL;
+    void *request = classic_member_end_wait(m);
     if (request != NULL)
         classic_reject_join(g->classic, request, error, m->id);
 }
 
-void classic_respond_sync(struct classic_group *g, struct classic_member *m, int16_t error)
+void classic_send_assignment(struct classic_group *g, const struct classic_member *m, void *request,
+                             int16_t error)
 {
     struct classic *c = g->classic;
-    void *request = m->sync_request;
     struct classic_synced response = {.error = error};
-    m->syncing = false;
-    m->sync_request = NULL;
     if (error == KAFKA_ERR_NONE) {
+        ASSERT(g->state == CLASSIC_STABLE); /* No member receives an assignment before it is committed. */
         response.protocol_type = g->protocol_type;
         response.protocol = g->protocol;
         response.assignment = owned_bytes_view(&m->assignment);
     }
+
     if (request != NULL)
         c->effects->synced(c->data, request, &response);
+}
+
+void classic_respond_sync(struct classic_group *g, struct classic_member *m, int16_t error)
+{
+    classic_send_assignment(g, m, classic_member_end_wait(m), error);
+}
+
+void classic_fail_waiting(struct classic_group *g, struct classic_member *m, int16_t error)
+{
+    if (classic_member_is_joining(m))
+        classic_fail_join(g, m, error);
+    else if (classic_member_is_syncing(m))
+        classic_respond_sync(g, m, error);
 }
 
 void classic_respond_syncs(struct classic_group *g, int16_t error)
 {
     LIST_FOR_EACH (node, &g->members) {
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
-        if (m->syncing)
+        if (classic_member_is_syncing(m))
             classic_respond_sync(g, m, error);
     }
 }
@@ -87,6 +97,12 @@ static void drop_assignments(struct classic_group *g)
         classic_member_assign(LIST_ITEM(node, struct classic_member, node), (struct classic_bytes){0});
 }
 
+void classic_abandon_assignment(struct classic_group *g)
+{
+    drop_assignments(g);
+    classic_respond_syncs(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
+}
+
 void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms)
 {
     const struct classic_settings *settings = &g->classic->settings;
@@ -98,11 +114,11 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
         classic_try_complete(g, now_ms);
         return;
     }
+
     bool first = g->state == CLASSIC_EMPTY;
-    if (g->state == CLASSIC_COMPLETING) {
-        drop_assignments(g);
-        classic_respond_syncs(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
-    }
+    if (g->state == CLASSIC_COMPLETING)
+        classic_abandon_assignment(g);
+
     g->state = CLASSIC_PREPARING;
     g->persisting = false;
     g->sync_ms = 0;
@@ -117,7 +133,7 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
 static bool all_joined(const struct classic_group *g)
 {
     LIST_FOR_EACH (node, &g->members)
-        if (!LIST_ITEM(node, struct classic_member, node)->joining)
+        if (!classic_member_is_joining(LIST_ITEM(node, struct classic_member, node)))
             return false;
     return g->pending == NULL;
 }
@@ -137,7 +153,7 @@ static void remove_unjoined_members(struct classic_group *g)
     for (struct list *node = list_first(&g->members), *next; node != &g->members; node = next) {
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         next = node->next;
-        if (m->joining || m->instance_id != NULL)
+        if (classic_member_is_joining(m) || m->instance_id != NULL)
             continue;
         log_event(g, m->id, "member removed: no JoinGroup before the rebalance timeout");
         classic_group_remove(g, m);
@@ -148,7 +164,7 @@ static struct classic_member *first_joined(const struct classic_group *g)
 {
     LIST_FOR_EACH (node, &g->members) {
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
-        if (m->joining)
+        if (classic_member_is_joining(m))
             return m;
     }
     return NULL;
@@ -188,9 +204,8 @@ static void send_generation(struct classic_group *g, uint64_t now_ms)
         struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         bool leads = strcmp(m->id, g->leader) == 0;
         next = node->next;
-        m->synced = false;
-        m->generation = 0;
-        if (!m->joining)
+        classic_member_enter_generation(m);
+        if (!classic_member_is_joining(m))
             continue;
         m->last_seen_ms = now_ms;
         const struct classic_joined response = {.generation = g->generation,
@@ -207,18 +222,21 @@ static void send_generation(struct classic_group *g, uint64_t now_ms)
 
 void classic_complete_join(struct classic_group *g, uint64_t now_ms)
 {
+    ASSERT(g->state == CLASSIC_PREPARING);
     remove_unjoined_members(g);
     if (g->member_count == 0) {
         become_empty(g);
         return;
     }
+
     struct classic_member *leader = classic_group_member(g, g->leader);
-    if (leader == NULL || !leader->joining)
+    if (leader == NULL || !classic_member_is_joining(leader))
         leader = first_joined(g);
     if (leader == NULL) { /* Only absent static members remain, so keep waiting. */
         g->rebalance_ms = now_ms + longest_rebalance_ms(g);
         return;
     }
+
     classic_text_set(&g->leader, leader->id);
     classic_text_set(&g->protocol, classic_group_vote(g));
     drop_assignments(g);
@@ -236,11 +254,9 @@ void classic_member_evict(struct classic_group *g, struct classic_member *m, con
                           uint64_t now_ms)
 {
     log_event(g, m->id, reason);
-    if (m->joining)
-        classic_fail_join(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
-    if (m->syncing)
-        classic_respond_sync(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
+    classic_fail_waiting(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
     classic_group_remove(g, m);
+
     if (g->state == CLASSIC_PREPARING)
         classic_try_complete(g, now_ms);
     else

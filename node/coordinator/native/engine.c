@@ -1,6 +1,7 @@
 /* Implements the engine's lifecycle, event queue and scheduling of transitions. */
 #include "node/coordinator/native/engine.h"
 
+#include "node/base/assert.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -33,6 +34,7 @@ static struct engine_group *group_find_or_create(struct engine *e, const char *n
 
 static void group_free(struct engine_group *g)
 {
+    ASSERT(g->sessions == NULL && list_empty(&g->events));
     list_remove(&g->due_node);
     patterns_clear(g);
     HASH_DEL(g->engine->groups, g);
@@ -71,16 +73,10 @@ static void load_group(struct engine *e, const struct consumer_group *from, stru
     for (const struct consumer_member *m = from->members; m != NULL; m = m->hh.next) {
         if (m->value == NULL)
             continue;
-        struct member_session *s = session_find_or_create(g, m->id);
-        session_disconnect(s, m->value->session_timeout_ms, time.now_ms);
-        if (m->value->polls) {
-            s->last_seen_ms = time.now_ms;
-            poller_load(&s->poller, &m->share);
-        }
-        s->revoking_since_ms = time.now_ms;
-        s->revoking_epoch = m->share.revoked_epoch;
-        engine_watch_deadline(e, s->lost_ms + s->grace_ms);
+        session_inherit(session_find_or_create(g, m->id), m, time.now_ms);
+        engine_watch_deadline(e, time.now_ms + m->value->session_timeout_ms);
     }
+
     g->retarget = true;
     engine_group_due(g, time.now_ms);
 }
@@ -229,7 +225,6 @@ static void record_owned(struct member_session *s, const struct consumer_member 
     if (m->share.revoking.count > 0 && epoch >= m->share.revoked_epoch) {
         partition_set_close(&s->still_held);
         partition_set_common(&m->share.revoking, owned, &s->still_held);
-        s->reported = true;
         s->reported_epoch = epoch;
         engine_group_due(s->group, now_ms);
     }
@@ -448,13 +443,17 @@ static int64_t admit(struct engine_group *g, struct event *event, struct engine_
         event->status = ERR_FENCED_MEMBER; /* Another member replaced this one in the same transition. */
         return 0;
     }
+
     struct member_session *s = session_find_or_create(g, event->member_id);
     s->last_seen_ms = time.now_ms;
     poller_close(&s->poller);
     if (event->connection != NULL)
         session_bind(s, event->connection, time);
+    else if (m->value->polls)
+        session_start_polling(s);
     else
         session_disconnect(s, m->value->grace_ms, time.now_ms);
+
     const char *reason;
     engine_watch_deadline(g->engine, session_deadline(s, m, &reason));
     return m->share.epoch;
@@ -545,7 +544,9 @@ static void admit_converted(struct engine_group *g, uint64_t now_ms)
     const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
     for (const struct consumer_member *m = stored != NULL ? stored->members : NULL; m != NULL;
          m = m->hh.next) {
-        session_find_or_create(g, m->id)->last_seen_ms = now_ms;
+        struct member_session *s = session_find_or_create(g, m->id);
+        s->last_seen_ms = now_ms;
+        session_start_polling(s);
         engine_watch_deadline(g->engine, now_ms + m->value->session_timeout_ms);
     }
 }
@@ -569,6 +570,9 @@ void engine_transition_done(struct engine_transition *transition, int status, st
         engine_transition_free(transition);
         return;
     }
+
+    ASSERT(g->transition == transition); /* A group has at most one in flight. */
+    ASSERT(g->engine->in_flight_bytes >= transition->added_bytes);
     g->transition = NULL;
     g->engine->in_flight_bytes -= transition->added_bytes;
     if (status == 0) {
@@ -578,6 +582,8 @@ void engine_transition_done(struct engine_transition *transition, int status, st
         g->retarget = true;
         engine_group_due(g, time.now_ms + ENGINE_RETRY_MS);
     }
+
+    ASSERT(list_empty(&transition->events)); /* Every request has its response. */
     engine_transition_free(transition);
     call_waiters(g);
     if (engine_group_is_idle(g) && g->sessions == NULL && list_empty(&g->waiters))

@@ -229,8 +229,10 @@ static bool has_successor(const struct draft *d, const struct event *event, cons
     if (event->value->polls || event->epoch >= 0 || holder == NULL ||
         strcmp(holder->id, event->member_id) == 0)
         return false;
+
+    /* The holder has no session yet if it joins in this transition. */
     const struct member_session *s = session_find(d->group, holder->id);
-    return s == NULL || s->connection != NULL; /* It has no session yet if it joins in this transition. */
+    return s == NULL || sm_is(&s->sm, MEMBER_SESSION_CONNECTED);
 }
 
 static void on_join(struct draft *d, struct event *event)

@@ -2,6 +2,7 @@
 #ifndef COORDINATOR_NATIVE_ENGINE_INTERNAL_H
 #define COORDINATOR_NATIVE_ENGINE_INTERNAL_H
 
+#include "node/base/state_machine.h"
 #include "node/coordinator/native/engine_classic.h"
 
 enum {
@@ -21,23 +22,43 @@ struct poller {
     int64_t sent_epoch;            /* The epoch with which `sent` was first sent. */
     struct partition_set may_hold; /* The partitions that the member may be reading, or may start to read. */
     struct partition_set report;   /* The partitions that the member last reported as owned. */
-    bool lacks_report;             /* True if only an earlier coordinator has received a report. */
     int64_t seen_epoch;            /* The highest epoch in the member's heartbeats. */
 };
 
+/* How the coordinator reaches a member. The member's partitions are not part of this state, because they are
+ * committed (struct member_assignment). The session is freed when the member's removal commits.
+ *
+ *                            join               the connection is lost
+ *    native member:  NEW ----------> CONNECTED <----------------------> DISCONNECTED <--- NEW, from the table
+ *                                                        join
+ *                            join                  join or report
+ *    Kafka member:   NEW ----------> POLLING <------------------------- INHERITED <------ NEW, from the table
+ *
+ * A join can also cross between the rows, if it reuses the id of a member that the same transition replaces.
+ */
+enum member_session_state {
+    MEMBER_SESSION_NEW,
+    MEMBER_SESSION_CONNECTED,    /* The engine pushes assignments. The session timeout runs. */
+    MEMBER_SESSION_DISCONNECTED, /* The member keeps its partitions until the grace period ends. */
+    MEMBER_SESSION_POLLING,      /* Responses carry the assignments. The session timeout runs. */
+    MEMBER_SESSION_INHERITED,    /* The member polls, but only an earlier coordinator has its report. */
+};
+
+#define NO_REPORT_EPOCH INT64_MIN
+
 /* The volatile state of a member, which only the current coordinator has. */
 struct member_session {
+    struct state_machine sm;
     struct list node; /* Link in connection->sessions. */
     struct engine_group *group;
-    struct engine_connection *connection; /* NULL while the member is disconnected. */
+    struct engine_connection *connection; /* NULL unless the session is CONNECTED. */
     char *member_id;
     uint64_t last_seen_ms;
     uint64_t lost_ms;  /* Time at which the connection was lost. */
     uint64_t grace_ms; /* Time for which the member may stay disconnected. */
     uint64_t revoking_since_ms;
     int64_t revoking_epoch; /* The epoch of the revocation that began at revoking_since_ms. */
-    bool reported;          /* True once the member has reported its partitions after a revocation. */
-    int64_t reported_epoch;
+    int64_t reported_epoch; /* Of the last report during a revocation, or NO_REPORT_EPOCH. */
     struct partition_set still_held; /* Revoked partitions that the member held at its last report. */
     int64_t pushed_epoch;
     bool pushed_stable;
@@ -161,6 +182,9 @@ void classic_join_complete(const struct engine *e, const struct event *event, in
 struct member_session *session_find(const struct engine_group *g, const char *member_id);
 struct member_session *session_find_or_create(struct engine_group *g, const char *member_id);
 void session_free(struct member_session *s);
+/* Starts the session of a member that an earlier coordinator served. */
+void session_inherit(struct member_session *s, const struct consumer_member *m, uint64_t now_ms);
+void session_start_polling(struct member_session *s);
 void session_bind(struct member_session *s, struct engine_connection *c, struct engine_time time);
 void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t now_ms);
 /* Returns the time at which the member times out, and stores the cause in `reason`. */

@@ -10,6 +10,7 @@
  *
  * One response either takes partitions away or adds some, as in Kafka. librdkafka may otherwise take up the
  * added ones after its application has unsubscribed. */
+#include "node/base/assert.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -26,7 +27,6 @@ enum {
 
 void poller_load(struct poller *p, const struct member_assignment *share)
 {
-    p->lacks_report = true;
     p->sent_epoch = share->epoch;
     partition_set_copy(&p->sent, &share->assigned);
     partition_set_copy(&p->may_hold, &share->assigned);
@@ -57,7 +57,6 @@ static void store_report(struct poller *p, const struct member_assignment *share
     partition_set_common(&share->revoking, owned, &revoking);
     partition_set_add(&p->report, &revoking);
     partition_set_close(&revoking);
-    p->lacks_report = false;
 }
 
 static void accept_report(struct poller *p, int64_t epoch)
@@ -82,6 +81,11 @@ static bool report_is_overdue(const struct member_session *s, const struct consu
     return m->share.revoking.count > 0 && now_ms >= s->revoking_since_ms + wait_ms;
 }
 
+static bool lacks_report(const struct member_session *s)
+{
+    return sm_is(&s->sm, MEMBER_SESSION_INHERITED);
+}
+
 static void record_heartbeat(struct member_session *s, const struct consumer_member *m,
                              const struct engine_poll *poll, uint64_t now_ms)
 {
@@ -90,9 +94,13 @@ static void record_heartbeat(struct member_session *s, const struct consumer_mem
     if (poll->epoch < p->seen_epoch)
         return; /* A later heartbeat on another connection has overtaken this one. */
     p->seen_epoch = poll->epoch;
-    if (poll->has_owned)
+
+    if (poll->has_owned) {
         store_report(p, &m->share, &poll->owned);
-    if (poll->has_owned || (!p->lacks_report && report_is_overdue(s, m, now_ms)))
+        if (lacks_report(s))
+            session_start_polling(s);
+    }
+    if (poll->has_owned || (!lacks_report(s) && report_is_overdue(s, m, now_ms)))
         accept_report(p, poll->epoch);
 }
 
@@ -142,6 +150,8 @@ static void respond_to_member(struct member_session *s, const struct consumer_me
                               struct engine_poll *poll)
 {
     const struct engine *e = s->group->engine;
+    ASSERT(s->group->transition == NULL); /* It could give the partitions to another member. */
+
     if (pattern_is_too_complex(pattern_find(s->group, m->value))) {
         e->effects.polled(e->data, poll, ERR_INVALID_PATTERN,
                           "the regular expression is too complex to match; use fewer alternatives");
@@ -221,6 +231,13 @@ static Flotilla__MemberValue value_of_join(const struct engine_settings *setting
     return updated(value, poll);
 }
 
+static enum event_kind kind_of(const struct engine_poll *poll)
+{
+    if (poll->epoch == POLL_JOIN)
+        return EVENT_JOIN;
+    return poll->epoch == POLL_LEAVE ? EVENT_LEAVE : EVENT_HEARTBEAT;
+}
+
 /* Queues the poll for the next transition. `value` is the member's new value, or NULL. */
 static bool queue(struct engine *e, const char *group, struct engine_poll *poll,
                   const Flotilla__MemberValue *value, uint64_t now_ms)
@@ -230,9 +247,8 @@ static bool queue(struct engine *e, const char *group, struct engine_poll *poll,
         e->effects.polled(e->data, poll, ERR_INVALID_ARGUMENT, "a string is not valid UTF-8");
         return false;
     }
-    enum event_kind kind = poll->epoch == POLL_JOIN    ? EVENT_JOIN
-                           : poll->epoch == POLL_LEAVE ? EVENT_LEAVE
-                                                       : EVENT_HEARTBEAT;
+
+    enum event_kind kind = kind_of(poll);
     struct event *event = engine_add_event(e, group, kind, poll->member_id,
                                            now_ms + (kind == EVENT_JOIN ? ENGINE_BATCH_MS : 0));
     event->poll = poll;
@@ -264,7 +280,7 @@ bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, 
         return queue(e, group, poll, NULL, time.now_ms);
 
     record_heartbeat(s, m, poll, time.now_ms);
-    if (poll->epoch > 0 && s->poller.lacks_report && report_is_overdue(s, m, time.now_ms)) {
+    if (poll->epoch > 0 && lacks_report(s) && report_is_overdue(s, m, time.now_ms)) {
         /* The member did not notice that its coordinator restarted. An error makes it repeat its report. */
         e->effects.polled(e->data, poll, ERR_COORDINATOR_LOADING, NULL);
         return false;

@@ -82,8 +82,7 @@ uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, cons
     const struct member_session *s = g != NULL ? session_find(g, member_id) : NULL;
     if (s == NULL)
         return 0;
-    uint64_t since_ms = s->last_seen_ms > 0 ? s->last_seen_ms : s->lost_ms;
-    return time.now_ms > since_ms ? time.now_ms - since_ms : 0;
+    return time.now_ms > s->last_seen_ms ? time.now_ms - s->last_seen_ms : 0;
 }
 
 size_t engine_member_count(const struct engine *e)

@@ -1,9 +1,34 @@
 /* Tracks each member's session: its connection, its deadlines and the last assignment pushed to it. */
+#include "node/base/assert.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
+
+#define TO(state)  SM_BIT(MEMBER_SESSION_##state)
+#define AFTER_JOIN (TO(CONNECTED) | TO(DISCONNECTED) | TO(POLLING))
+static const struct sm_state states[] = {
+    [MEMBER_SESSION_NEW] = {"new", AFTER_JOIN | TO(INHERITED)},
+    [MEMBER_SESSION_CONNECTED] = {"connected", AFTER_JOIN},
+    [MEMBER_SESSION_DISCONNECTED] = {"disconnected", AFTER_JOIN},
+    [MEMBER_SESSION_POLLING] = {"polling", AFTER_JOIN},
+    [MEMBER_SESSION_INHERITED] = {"inherited", AFTER_JOIN},
+};
+#undef AFTER_JOIN
+#undef TO
+
+static void check_session(const struct state_machine *sm)
+{
+    const struct member_session *s = container_of(sm, const struct member_session, sm);
+    bool is_connected = sm_is(sm, MEMBER_SESSION_CONNECTED);
+    ASSERT((s->connection != NULL) == is_connected);
+    ASSERT(!list_empty(&s->node) == is_connected);
+    ASSERT(session_find(s->group, s->member_id) == s);
+    ASSERT(s->reported_epoch != NO_REPORT_EPOCH || s->still_held.count == 0);
+}
+
+static const struct sm_type session_type = SM_TYPE("group member", states, check_session);
 
 struct member_session *session_find(const struct engine_group *g, const char *member_id)
 {
@@ -17,10 +42,13 @@ struct member_session *session_find_or_create(struct engine_group *g, const char
     struct member_session *s = session_find(g, member_id);
     if (s != NULL)
         return s;
+
     s = memory_zalloc(sizeof(*s));
+    sm_init(&s->sm, &session_type);
     s->group = g;
     s->member_id = memory_strdup(member_id);
     s->revoking_epoch = -1;
+    s->reported_epoch = NO_REPORT_EPOCH;
     s->pushed_epoch = -1;
     list_init(&s->node);
     HASH_ADD_KEYPTR(hh, g->sessions, s->member_id, strlen(s->member_id), s);
@@ -37,6 +65,27 @@ void session_free(struct member_session *s)
     free(s);
 }
 
+void session_inherit(struct member_session *s, const struct consumer_member *m, uint64_t now_ms)
+{
+    s->last_seen_ms = now_ms;
+    s->revoking_since_ms = now_ms;
+    s->revoking_epoch = m->share.revoked_epoch;
+
+    if (m->value->polls) {
+        poller_load(&s->poller, &m->share);
+        sm_move(&s->sm, MEMBER_SESSION_INHERITED);
+    } else {
+        session_disconnect(s, m->value->session_timeout_ms, now_ms);
+    }
+}
+
+void session_start_polling(struct member_session *s)
+{
+    list_remove(&s->node);
+    s->connection = NULL;
+    sm_move(&s->sm, MEMBER_SESSION_POLLING);
+}
+
 void session_bind(struct member_session *s, struct engine_connection *c, struct engine_time time)
 {
     list_remove(&s->node);
@@ -44,6 +93,7 @@ void session_bind(struct member_session *s, struct engine_connection *c, struct 
     list_push(&c->sessions, &s->node);
     s->last_seen_ms = time.now_ms;
     s->pushed_epoch = -1;
+    sm_move(&s->sm, MEMBER_SESSION_CONNECTED);
 }
 
 void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t now_ms)
@@ -52,19 +102,21 @@ void session_disconnect(struct member_session *s, uint64_t grace_ms, uint64_t no
     s->connection = NULL;
     s->lost_ms = now_ms;
     s->grace_ms = grace_ms;
+    sm_move(&s->sm, MEMBER_SESSION_DISCONNECTED);
 }
 
 uint64_t session_deadline(const struct member_session *s, const struct consumer_member *m,
                           const char **reason)
 {
     uint64_t deadline_ms;
-    if (s->connection == NULL && !m->value->polls) {
+    if (sm_is(&s->sm, MEMBER_SESSION_DISCONNECTED)) {
         *reason = "its connection was lost";
         deadline_ms = s->lost_ms + s->grace_ms;
     } else {
         *reason = "its session timed out without a heartbeat";
         deadline_ms = s->last_seen_ms + m->value->session_timeout_ms;
     }
+
     if (m->share.revoking.count == 0 || s->revoking_epoch != m->share.revoked_epoch)
         return deadline_ms;
     uint64_t revoked_ms = s->revoking_since_ms + m->value->revocation_timeout_ms;
@@ -77,7 +129,7 @@ uint64_t session_deadline(const struct member_session *s, const struct consumer_
 static bool push(struct member_session *s, const struct engine_push *p)
 {
     const struct engine *e = s->group->engine;
-    return s->connection != NULL && e->effects.push(e->data, s->connection, p);
+    return sm_is(&s->sm, MEMBER_SESSION_CONNECTED) && e->effects.push(e->data, s->connection, p);
 }
 
 void session_push(struct member_session *s, const struct consumer_member *m, bool stable)

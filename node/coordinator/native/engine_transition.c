@@ -1,5 +1,6 @@
 /* Builds one transition of a group: copies the committed state into a draft, applies the queued events,
  * reconciles partition ownership, and encodes the differences as records. */
+#include "node/base/assert.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "node/env/sabotage.h"
@@ -78,8 +79,7 @@ static void apply_reports(struct draft *d)
         struct draft_member *m = &d->members[i];
         if (m->value->polls)
             apply_poller_report(d, m);
-        else if (m->session != NULL && m->session->reported &&
-                 m->session->reported_epoch >= m->share.revoked_epoch)
+        else if (m->session != NULL && m->session->reported_epoch >= m->share.revoked_epoch)
             draft_keep_owned(m, &m->session->still_held);
     }
 }
@@ -166,6 +166,14 @@ static void assign_unowned(struct draft *d)
     partition_set_close(&owned);
 }
 
+/* Holds for every draft, even if the stored assignments violate it. */
+static void check_reconciled(const struct member_assignment *s)
+{
+    ASSERT(s->assigned.count <= s->target.count);
+    for (size_t i = 0; i < s->revoking.count; i++)
+        ASSERT(!partition_set_has(&s->assigned, &s->revoking.items[i]));
+}
+
 static void reconcile(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++) {
@@ -174,6 +182,9 @@ static void reconcile(struct draft *d)
             withhold_unsent(&d->members[i]);
     }
     assign_unowned(d);
+
+    for (size_t i = 0; i < d->count; i++)
+        check_reconciled(&d->members[i].share);
 }
 
 /* ---- records ---- */
@@ -220,9 +231,14 @@ static void write_group(struct draft *d, bool moved, int64_t wall_ms, struct gro
     Flotilla__GroupValue value = FLOTILLA__GROUP_VALUE__INIT;
     value.protocol = (char *)(uintptr_t)ENGINE_PROTOCOL;
     value.assignor = (char *)(uintptr_t)assignor;
-    value.epoch = moved ? d->epoch : d->previous != NULL ? d->previous->epoch : 0;
     value.creator = d->creator;
-    value.empty_since_ms = d->count > 0 ? 0 : was_empty ? d->previous->empty_since_ms : wall_ms;
+    if (moved)
+        value.epoch = d->epoch;
+    else if (d->previous != NULL)
+        value.epoch = d->previous->epoch;
+    if (d->count == 0)
+        value.empty_since_ms = was_empty ? d->previous->empty_since_ms : wall_ms;
+
     group_records_add(records, &key, &value.base);
     if (d->previous == NULL)
         d->added_bytes += group_name_bytes(d->group->name);
