@@ -5,6 +5,7 @@
  * record. */
 #include "node/transaction/internal.h"
 
+#include "node/base/assert.h"
 #include "node/cluster/clock/timekeeper.h"
 #include "node/cluster/role.h"
 #include "node/env/limit_usage.h"
@@ -99,10 +100,12 @@ void coordinator_reqs_complete(struct list *requests, int error)
 static void on_wait_limit(struct env_timer *timer)
 {
     struct coordinator_req *req = container_of(timer, struct coordinator_req, timer);
-    bool is_ending = transaction_is_ending(&req->queued_at->current);
-    int error = !is_primary(req->queued_at) ? ERR_NOT_PRIMARY
-                : is_ending                 ? ERR_TRANSACTION_ENDING
-                                            : ERR_LEADER_NOT_AVAILABLE;
+    int error = ERR_LEADER_NOT_AVAILABLE;
+    if (!is_primary(req->queued_at))
+        error = ERR_NOT_PRIMARY;
+    else if (transaction_is_ending(&req->queued_at->current))
+        error = ERR_TRANSACTION_ENDING;
+
     dequeue(req);
     complete(req, error);
 }
@@ -145,6 +148,7 @@ static void on_markers_written(void *data)
 
 static void send_markers(struct active_id *a, const struct transaction *t, int64_t decision)
 {
+    ASSERT(transaction_is_ending(t));
     const struct marker marker = {.producer_id = t->marked.id,
                                   .producer_epoch = t->marked.epoch,
                                   .commits = t->state == TRANSACTION_PREPARE_COMMIT,
@@ -197,12 +201,21 @@ static void record_outcome(struct active_id *a, enum transaction_outcome outcome
                 a->current.partition_count);
 }
 
+static int status_for_requests(int write_status)
+{
+    if (write_status == 0 || write_status == ERR_NOT_PRIMARY)
+        return write_status;
+    bool is_deposed = write_status == ERR_NOT_LEADER || write_status == ERR_OUTCOME_UNKNOWN;
+    return is_deposed ? ERR_NOT_LEADER : ERR_LEADER_NOT_AVAILABLE;
+}
+
 static void on_stored(struct outbox_req *outbox, int status, const char *message)
 {
     struct id_write *w = container_of(outbox, struct id_write, outbox);
     struct active_id *a = w->active;
     (void)message;
     if (a != NULL) {
+        ASSERT(a->write == w && a->allocation == NULL);
         a->write = NULL;
         id_usage_subtract(&a->coordinator->reserved, w->growth);
     }
@@ -217,10 +230,8 @@ static void on_stored(struct outbox_req *outbox, int status, const char *message
         env_task_stop(env_of(a), &a->task);
         run_after(a, RETRY_DELAY_MS * NS_PER_MS);
     }
-    bool is_deposed = status == ERR_NOT_LEADER || status == ERR_OUTCOME_UNKNOWN;
-    coordinator_reqs_complete(&w->requests, status == 0 || status == ERR_NOT_PRIMARY ? status
-                                            : is_deposed                             ? ERR_NOT_LEADER
-                                                         : ERR_LEADER_NOT_AVAILABLE);
+
+    coordinator_reqs_complete(&w->requests, status_for_requests(status));
     free(w);
 }
 
@@ -304,9 +315,10 @@ static void on_allocated(struct cluster_op *op)
     struct id_allocation *allocation = container_of(op, struct id_allocation, op);
     struct active_id *a = allocation->active;
     if (a != NULL) {
+        ASSERT(a->allocation == allocation && a->write == NULL);
         a->allocation = NULL;
-        a->unused_producer_id =
-            op->status == 0 ? op->producer_id + (transactional_id_is_own(a->id) ? PRODUCER_ID_OWN : 0) : -1;
+        int64_t flag = transactional_id_is_own(a->id) ? PRODUCER_ID_OWN : 0;
+        a->unused_producer_id = op->status == 0 ? op->producer_id + flag : -1;
         run_after(a, op->status == 0 ? 0 : RETRY_DELAY_MS * NS_PER_MS);
     }
     free(allocation);

@@ -1,6 +1,7 @@
 /* Stores, encodes and decodes the states of transactional ids (see id_table.h). */
 #include "node/transaction/id_table.h"
 
+#include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/schema/transaction.pb-c.h"
 #include "proto/unknown_fields.h"
@@ -31,6 +32,9 @@ void id_usage_add(struct id_usage *total, struct id_usage part)
 
 void id_usage_subtract(struct id_usage *total, struct id_usage part)
 {
+    ASSERT(total->ids >= part.ids && total->unfinished >= part.unfinished);
+    ASSERT(total->bytes >= part.bytes && total->partition_bytes >= part.partition_bytes);
+
     total->ids -= part.ids;
     total->unfinished -= part.unfinished;
     total->bytes -= part.bytes;

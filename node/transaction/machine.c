@@ -178,10 +178,13 @@ static void repeat_end(struct machine_step *s)
 {
     if (was_decided(s->t, s->event->commits))
         return;
-    reject(s, ERR_INVALID_TRANSACTION_STATE,
-           s->t->state == TRANSACTION_EMPTY ? "no transaction has begun"
-           : s->event->commits              ? "the transaction was aborted"
-                                            : "the transaction was committed");
+
+    if (s->t->state == TRANSACTION_EMPTY)
+        reject(s, ERR_INVALID_TRANSACTION_STATE, "no transaction has begun");
+    else if (s->event->commits)
+        reject(s, ERR_INVALID_TRANSACTION_STATE, "the transaction was aborted");
+    else
+        reject(s, ERR_INVALID_TRANSACTION_STATE, "the transaction was committed");
 }
 
 static enum transaction_outcome requested_outcome(const struct machine_step *s)
@@ -405,6 +408,22 @@ static void end(struct machine_step *s)
         end_v1(s);
 }
 
+/* The state before the step may come from a disk. It then has passed only the checks of id_table.c. */
+static void check_step(const struct machine_step *s)
+{
+    const struct transaction *t = s->t;
+    const struct transaction_result *r = &s->result;
+    ASSERT(r->status == 0 || (!r->changed && r->progress == TRANSACTION_RESPOND));
+    ASSERT(r->outcome == OUTCOME_UNDECIDED || (r->changed && transaction_is_ending(t)));
+    ASSERT(r->progress != TRANSACTION_AWAIT_MARKERS || transaction_is_ending(t));
+    if (!r->changed || !transaction_exists(t))
+        return;
+
+    /* The replicas would reject any other record as corrupt. */
+    ASSERT(t->producer.epoch >= 0 && t->producer.epoch <= PRODUCER_EPOCH_LAST);
+    ASSERT(!transaction_is_ending(t) || (t->marked.id >= 0 && t->marked.epoch >= 0));
+}
+
 struct transaction_result transaction_step(struct transaction *t, struct transaction_event *event,
                                            struct transaction_context *context)
 {
@@ -420,6 +439,8 @@ struct transaction_result transaction_step(struct transaction *t, struct transac
     };
     struct machine_step s = {.t = t, .event = event, .context = context};
     handlers[event->kind](&s);
+    check_step(&s);
+
     s.result.producer = t->producer;
     return s.result;
 }

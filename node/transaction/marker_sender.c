@@ -115,6 +115,7 @@ static void retry_later(struct marker_sender *s)
 static void finish_target(struct target *t)
 {
     struct marker_job *job = t->job;
+    ASSERT(!t->is_done && job->remaining > 0 && job->sender->pending >= job->remaining);
     t->is_done = true;
     job->sender->pending--;
     if (--job->remaining == 0)
@@ -135,6 +136,7 @@ static void end_copy(struct target *t, uint32_t node_id, int status)
 {
     struct marker_job *job = t->job;
     bool is_wanted = job->done != NULL && !t->is_done;
+    ASSERT(job->sender->in_flight > 0 && job->references > (job->done != NULL ? 1u : 0u));
     job->sender->in_flight--;
     if (is_wanted && status == 0) {
         finish_target(t);
