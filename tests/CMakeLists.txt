@@ -200,7 +200,7 @@ foreach(name imported passwords sessions signatures tokens)
   target_link_libraries(unit_session_login_${name} PRIVATE login_attempt)
 endforeach()
 # All programs in each of these folders share its fixture.c.
-set(fixture_folders app/definitions app/holes app/remote app/removal app/small_appends archive/backup archive/remote archive/restore
+set(fixture_folders app/consumer_lag app/definitions app/holes app/remote app/removal app/small_appends archive/backup archive/remote archive/restore
                     frontend/access/all_protocols frontend/all_protocols frontend/amqp/messaging frontend/amqp1/links frontend/pulsar/consumers
                     frontend/pulsar/producers frontend/sqs/sns)
 drop_omitted_protocols(fixture_folders)
