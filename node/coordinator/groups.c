@@ -1,5 +1,6 @@
 /* Implements the parts that all coordinators of a node share: metrics, membership logging and group
  * queries. */
+#include "node/base/assert.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
@@ -123,6 +124,7 @@ struct groups *groups_create(const struct groups_options *options)
 
 void groups_destroy(struct groups *g)
 {
+    ASSERT(list_empty(&g->coordinators) && g->classic_bytes == 0);
     limit_unwatch(g->options.env, g);
     remove_metrics(g);
     free(g);

@@ -51,7 +51,7 @@ void broker_set_verifier(struct broker *b, void (*verify)(void *data, struct tra
 struct transaction_join_req {
     void *data;
     struct transaction_claim claim; /* Set by the caller, and valid until the callback. */
-    const char *user;               /* Likewise. NULL, or the user whose shares the producer uses. */
+    const char *user;               /* Set by the caller: the user whose shares the producer uses, or NULL. */
     const char *message;            /* Result: NULL, or a limit_message. */
 
     void (*cb)(struct transaction_join_req *req, int status); /* private from here */

@@ -190,9 +190,10 @@ static bool has_only_tombstones(const struct records *records)
  * bytes. */
 static void repair_header(struct validation *v, const struct batch_timestamps *timestamps, bool is_copy)
 {
-    const unsigned kept = !is_copy
-                              ? BATCH_TRANSACTIONAL
-                              : BATCH_LOG_APPEND_TIME | (batch_is_thinned(&v->header) ? BATCH_SPARSE : 0);
+    unsigned kept = BATCH_TRANSACTIONAL;
+    if (is_copy)
+        kept = BATCH_LOG_APPEND_TIME | (batch_is_thinned(&v->header) ? BATCH_SPARSE : 0);
+
     int64_t max_ms = timestamps->max_ms > BATCH_NO_TIMESTAMP ? timestamps->max_ms : BATCH_NO_TIMESTAMP;
     uint16_t attributes = (uint16_t)(batch_codec_of(&v->header) | (v->header.attributes & kept));
     v->header_repaired = v->header.max_timestamp_ms != max_ms || v->header.attributes != attributes;

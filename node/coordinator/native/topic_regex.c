@@ -54,9 +54,15 @@ static const char *skip_atom(const char *at)
 {
     if (at[0] != '\\' || at[1] == '\0')
         return at + 1;
-    const char *end = at[1] == 'Q' ? "\\E" : is_one_of(at[1], "pPx") && at[2] == '{' ? "}" : NULL;
-    if (end == NULL)
+
+    const char *end;
+    if (at[1] == 'Q')
+        end = "\\E";
+    else if (is_one_of(at[1], "pPx") && at[2] == '{')
+        end = "}";
+    else
         return at + 2;
+
     const char *found = strstr(at + 2, end);
     return found != NULL ? found + strlen(end) : at + strlen(at);
 }

@@ -2,6 +2,7 @@
  * order, and that of its producer. A key or a producer exists only while it has a write. */
 #include "node/coordinator/offsets/pending_offsets.h"
 
+#include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "node/base/list.h"
 #include "proto/util/memory.h"
@@ -65,8 +66,11 @@ static ProtobufCBinaryData value_of(struct pending_write *w)
 
 static void remove_write(struct pending_offsets *p, struct pending_write *w)
 {
-    p->bytes -= WRITE_BYTES + w->key->size + w->size;
-    w->producer->bytes -= WRITE_BYTES + w->key->size + w->size;
+    size_t bytes = WRITE_BYTES + w->key->size + w->size;
+    ASSERT(bytes <= w->producer->bytes && w->producer->bytes <= p->bytes);
+    p->bytes -= bytes;
+    w->producer->bytes -= bytes;
+
     list_remove(&w->key_node);
     list_remove(&w->producer_node);
     if (list_empty(&w->key->writes)) {
@@ -84,6 +88,7 @@ void pending_offsets_clear(struct pending_offsets *p)
 {
     while (p->keys != NULL)
         remove_write(p, oldest_write(p->keys));
+    ASSERT(p->producers == NULL && p->bytes == 0); /* A producer exists only while it has a write. */
 }
 
 /* ---- writes ---- */

@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include <cmocka.h>
@@ -229,6 +230,71 @@ static void test_member_lookup_in_large_group_is_fast(void **state)
     assert_true(to.tv_sec - from.tv_sec < 2); /* This takes a few milliseconds without sanitizers. */
 }
 
+static unsigned draw(unsigned *seed, unsigned count)
+{
+    return (unsigned)rand_r(seed) % count;
+}
+
+/* A client can learn every member's id from DescribeGroups, and then send anything in its name. */
+static void send_arbitrary_request(struct classic_world *w, unsigned *seed)
+{
+    char id[ID_SIZE] = "";
+    struct classic_view view = {0};
+    if (classic_get_view(w->classic, "g", &view) && view.member_count > 0)
+        snprintf(id, sizeof id, "%s", view.members[draw(seed, (unsigned)view.member_count)].member_id);
+    classic_view_close(&view);
+
+    switch (draw(seed, 12)) {
+    case 0:
+        join_as(w, (struct member_options){.needs_member_id = draw(seed, 4) == 0});
+        break;
+    case 1:
+    case 2:
+        join_as(w, (struct member_options){.instance_id = "static"});
+        break;
+    case 3:
+        join_as(w, (struct member_options){.member_id = id, .metadata = draw(seed, 2) ? "other" : NULL});
+        break;
+    case 4:
+        (void)classic_leave(w->classic, "g", id, NULL, w->now_ms);
+        break;
+    case 5:
+    case 6:
+        commit_transitions(w);
+        break;
+    case 7:
+    case 8:
+        pass(w, draw(seed, 4) == 0 ? SESSION_MS : DELAY_MS);
+        break;
+    default:
+        sync_with(w, id, view.generation, id, "all");
+    }
+}
+
+/* The state machine of the members, and the check of their group, abort on a violation. */
+static void test_any_request_in_any_state_gets_a_response(void **state)
+{
+    for (unsigned run = 0; run < 2000; run++) {
+        unsigned seed = run;
+        classic_tear_down(state);
+        classic_set_up(state);
+        struct classic_world *w = *state;
+
+        while (w->call_count < CALLS_MAX - 1) {
+            send_arbitrary_request(w, &seed);
+            pass(w, 1);
+            if (w->transition_count > TRANSITIONS_MAX / 2)
+                commit_transitions(w);
+        }
+
+        commit_transitions(w);
+        fail_over(w);
+        for (unsigned i = 0; i < w->call_count; i++)
+            if (!w->calls[i].completed)
+                fail_msg("run %u: request %u has no response", run, i);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, classic_set_up, classic_tear_down)
 
 int main(void)
@@ -246,6 +312,7 @@ int main(void)
         TEST(test_member_stays_in_group_after_losing_connection),
         TEST(test_session_timeout_restarts_when_connection_is_lost_during_join),
         TEST(test_last_seen_time_is_not_in_future_after_rejoin),
+        TEST(test_any_request_in_any_state_gets_a_response),
         TEST(test_member_lookup_in_large_group_is_fast),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
