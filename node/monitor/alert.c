@@ -250,10 +250,9 @@ static const char *advice_of(const struct alert *alert)
     if (!is_about_readers(alert))
         return alert_rule_advice(alert->rule);
 
-    return "This is not a consumer group: a Pulsar reader or an AMQP stream consumer is falling behind. The "
-           "name "
-           "gives the node to which it is connected, and the topic that it reads. Make that client faster or "
-           "close it, before retention deletes records that it has not read.";
+    return "A client that reads this topic without a consumer group is falling behind. The name in this alert "
+           "gives the node to which the client is connected, and the topic. Make the client faster or close "
+           "it, before retention deletes records that it has not read.";
 }
 
 static void set_advice(json_t *object, const struct alert *alert)

@@ -107,8 +107,8 @@ static void test_lag_alert_mentions_readers_only_if_it_is_about_them(void **stat
 {
     (void)state;
     assert_true(advice_has("billing", "flotilla group delete billing"));
-    assert_false(advice_has("billing", "reader"));
-    assert_true(advice_has("readers:2:orders", "Pulsar reader"));
+    assert_false(advice_has("billing", "without a consumer group"));
+    assert_true(advice_has("readers:2:orders", "without a consumer group"));
     assert_false(advice_has("readers:2:orders", "group delete"));
 }
 
