@@ -91,6 +91,7 @@ static void on_done(struct cluster_op *op)
         acl_table_each(c->rules, NULL, report_deleted, c);
     acl_table_destroy(c->rules);
     free(c);
+    async_explain_with(&req->async, op->error);
     async_complete(&req->async, op->status);
 }
 
