@@ -36,9 +36,12 @@ void commit_wake(struct commit *c)
 
 void commit_fail(struct commit *c, int status, const char *text)
 {
-    if (c->status == 0)
-        snprintf(c->message, sizeof c->message, "%.*s", (int)sizeof c->message - 1, text);
-    c->status = c->status != 0 ? c->status : status;
+    if (c->status == 0 && status != 0) {
+        if (c->cause == NULL)
+            c->cause = memory_alloc(sizeof *c->cause);
+        c->status = error_set(c->cause, status, "%s", text);
+    }
+
     commit_wake(c);
 }
 
@@ -172,7 +175,7 @@ static void report(struct commit *c)
     counters->unknown_commits += c->status == ERR_OUTCOME_UNKNOWN;
     commit_wake(c);
     if (c->done != NULL)
-        c->done(c->data, c->status, c->message, c->is_decided);
+        c->done(c->data, c->status, c->cause != NULL ? c->cause->message : "", c->is_decided);
 }
 
 static void report_unknown(struct commit *c, const char *text)
@@ -305,12 +308,12 @@ static void follow(struct commit *c)
         report(c);
         return;
     }
-    char text[2 * sizeof c->message];
-    snprintf(text, sizeof text,
-             "the transaction is committed, but a transient queue may lack a message, or a declined one may "
-             "be uncounted: %s",
-             c->message);
-    report_unknown(c, text);
+
+    error_wrap(
+        c->cause,
+        "the transaction is committed, but a transient queue may lack a message, or a declined one may "
+        "be uncounted");
+    report_unknown(c, c->cause->message);
 }
 
 static void destroy(struct commit *c)
@@ -323,6 +326,7 @@ static void destroy(struct commit *c)
     commits_admit_waiting(c->router);
     env_task_stop(c->router->env, &c->task);
     list_remove(&c->node);
+    free(c->cause);
     free(c);
 }
 

@@ -82,7 +82,7 @@ struct commit {
     enum commit_stage stage;
     bool is_single, is_late, has_written, is_decided;
     int status; /* The first error. */
-    char message[320];
+    struct error *cause; /* Explains that error. NULL until there is one. */
 
     struct own_producer *producer; /* NULL unless it is in use. */
     struct own_call call;

@@ -53,7 +53,7 @@ struct queue_transaction {
     struct fair_hold memory;
     struct transaction_scope *scope;
     int status; /* The first error, which fails the commit. */
-    char message[320];
+    struct error *cause; /* Explains that error. NULL without one. */
 
     struct commit *commit; /* NULL unless a commit is pending. */
     size_t sent, routed;
@@ -75,8 +75,8 @@ static struct planned_message *message_at(const struct queue_transaction *t, siz
 static int fail(struct queue_transaction *t, int status, const char *text)
 {
     if (t->status == 0) {
-        t->status = status;
-        snprintf(t->message, sizeof t->message, "%s", text);
+        t->cause = memory_realloc(t->cause, sizeof *t->cause);
+        t->status = error_set(t->cause, status, "%s", text);
     }
     return status;
 }
@@ -124,6 +124,8 @@ static void clear(struct queue_transaction *t)
     t->earlier_sent += t->sent;
     t->bytes = t->sent = t->routed = 0;
     t->status = 0;
+    free(t->cause);
+    t->cause = NULL;
 }
 
 /* ---- outcomes ---- */
@@ -339,10 +341,11 @@ static void on_task(struct env_task *task)
         commit_start(t->commit, on_committed, t);
         return;
     }
-    char message[sizeof t->message];
-    memcpy(message, t->message, sizeof message);
+
+    struct error cause; /* The transaction frees its own before it calls back. */
+    (void)error_copy(&cause, t->cause);
     commit_release(t->commit);
-    on_committed(t, t->status, message, false);
+    on_committed(t, t->status, cause.message, false);
 }
 
 void queue_transaction_commit(struct queue_transaction *t)
