@@ -202,20 +202,21 @@ static char *remove_scheme(const char *pattern)
 
 void pulsar_watcher_open(struct pulsar_connection *c, const Pulsar__WatchTopics *watch)
 {
-    char message[PATTERN_WATCH_MESSAGE_SIZE], *pattern = remove_scheme(watch->pattern);
+    struct error error;
+    char *pattern = remove_scheme(watch->pattern);
     struct pulsar_watcher *w = memory_alloc(sizeof *w);
     *w = (struct pulsar_watcher){watch->watcher_id, watch->request_id, .connection = c};
     snprintf(w->namespace_name, sizeof w->namespace_name, "%s", watch->namespace_name);
     end_watcher(c, w->id);
     int status = pattern_watch_open(&c->base.session, pattern,
                                     (struct pattern_watch_owner){w, translate, on_changed, on_failed},
-                                    &w->watch, message);
+                                    &w->watch, &error);
     free(pattern);
     if (status == 0) {
         HASH_ADD(hh, c->watchers, id, sizeof w->id, w);
         return;
     }
-    pulsar_send_error(c, w->request_id, pulsar_code_of(status), message);
+    pulsar_send_error(c, w->request_id, pulsar_code_of(status), error_describe(&error));
     free(w);
 }
 

@@ -3,7 +3,6 @@
 #include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,14 +18,12 @@ void inspector_stop(struct service *s)
     s->inspector = NULL;
 }
 
-int inspector_authorize(const struct session *session, enum acl_operation operation,
-                        char message[INSPECTOR_MESSAGE_SIZE])
+int inspector_authorize(const struct session *session, enum acl_operation operation, struct error *error)
 {
     int status = authorize(session, operation, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    message[0] = '\0';
-    return status == 0 && (session->service->draining || session->service->inspector == NULL)
-               ? ERR_SHUTTING_DOWN
-               : status;
+    if (status == 0 && (session->service->draining || session->service->inspector == NULL))
+        status = ERR_SHUTTING_DOWN;
+    return status != 0 ? error_set_code(error, status) : 0;
 }
 
 static size_t path_size(const char *url)
@@ -45,19 +42,18 @@ bool inspector_is_own_archive(const struct service *s, const char *url)
     return s->backup != NULL && (url == NULL || (path_size(url) == size && memcmp(url, own, size) == 0));
 }
 
-int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket,
-                          char message[INSPECTOR_MESSAGE_SIZE])
+int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket, struct error *error)
 {
     if (url != NULL && strcmp(url, s->config->archive.url) != 0) {
         const struct bucket_options options = {
             .env = s->env, .logger = s->logger, .url = url, .config = &s->config->archive};
-        return bucket_open(&options, bucket, message, INSPECTOR_MESSAGE_SIZE);
+        error_clear(error);
+        return error->code = bucket_open(&options, bucket, error->message, sizeof error->message);
     }
     if ((*bucket = s->bucket) != NULL)
         return 0;
-    snprintf(message, INSPECTOR_MESSAGE_SIZE,
-             "the node lacks the setting archive; give the URL of an archive");
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "the node lacks the setting archive; give the URL of an archive");
 }
 
 void inspector_close_bucket(struct service *s, struct bucket *bucket)

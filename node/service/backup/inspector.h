@@ -2,7 +2,7 @@
  * cluster examine the archive of a lost one. A URL makes the node use its credentials and files, so it needs
  * `alter` on the cluster. A node runs at most LIMIT_ARCHIVE_LISTINGS listings and one verification.
  *
- * A function that fails writes a message for the client. Times are in ms since the epoch. */
+ * A function that fails explains that to the client in its error. Times are in ms since the epoch. */
 #ifndef SERVICE_BACKUP_INSPECTOR_H
 #define SERVICE_BACKUP_INSPECTOR_H
 
@@ -10,7 +10,7 @@
 #include "node/service/service.h"
 #include "proto/schema/archive.pb-c.h"
 
-enum { INSPECTOR_MESSAGE_SIZE = 512, LISTED_RESTORE_POINTS_MAX = 100 };
+enum { LISTED_RESTORE_POINTS_MAX = 100 };
 
 void inspector_start(struct service *s);
 /* Ends the verification. Every listing must have ended. */
@@ -78,12 +78,11 @@ struct verification_view {
 /* Starts a job, or joins the running one if that has the same URL. Needs `alter` on the cluster, because it
  * downloads everything. `url` may be NULL. */
 int verification_start(const struct session *session, const char *url, struct verification_view *view,
-                       char message[INSPECTOR_MESSAGE_SIZE]);
+                       struct error *error);
 /* Describes the latest job, or returns ERR_NOT_FOUND. Needs `describe` on the cluster. */
-int verification_describe(const struct session *session, struct verification_view *view,
-                          char message[INSPECTOR_MESSAGE_SIZE]);
+int verification_describe(const struct session *session, struct verification_view *view, struct error *error);
 /* Succeeds also if no job runs. Needs `alter` on the cluster. */
-int verification_abort(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE]);
+int verification_abort(const struct session *session, struct error *error);
 /* Returns the live node with the lowest id, so that all clients that name no node see the same job. */
 uint32_t verification_default_node(const struct service *s);
 

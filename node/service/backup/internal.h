@@ -12,10 +12,8 @@ struct inspector {
 };
 
 /* These two follow the contract of inspector.h. `url` may be NULL. */
-int inspector_authorize(const struct session *session, enum acl_operation operation,
-                        char message[INSPECTOR_MESSAGE_SIZE]);
-int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket,
-                          char message[INSPECTOR_MESSAGE_SIZE]);
+int inspector_authorize(const struct session *session, enum acl_operation operation, struct error *error);
+int inspector_open_bucket(struct service *s, const char *url, struct bucket **bucket, struct error *error);
 /* Returns true if the cluster's list of damage applies to the archive at `url`, which may be NULL. */
 bool inspector_is_own_archive(const struct service *s, const char *url);
 /* Accepts NULL. */

@@ -180,18 +180,16 @@ static void on_found(struct history_req *req, int status)
 }
 
 static int start(const struct session *session, struct listing_req *req, const struct listing_query *query,
-                 char *message)
+                 struct error *error)
 {
     struct service *s = session->service;
     struct bucket *bucket;
-    int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_MONITOR, message);
+    int status = inspector_authorize(session, query->url != NULL ? ACL_ALTER : ACL_MONITOR, error);
     if (status != 0)
         return status;
-    if (!limit_admits(s->env, LIMIT_ARCHIVE_LISTINGS, s->inspector->listings + 1)) {
-        snprintf(message, INSPECTOR_MESSAGE_SIZE, "%s", limit_message(s->env, LIMIT_ARCHIVE_LISTINGS));
-        return ERR_OVERLOADED;
-    }
-    if ((status = inspector_open_bucket(s, query->url, &bucket, message)) != 0)
+    if (!limit_admits(s->env, LIMIT_ARCHIVE_LISTINGS, s->inspector->listings + 1))
+        return error_set(error, ERR_OVERLOADED, "%s", limit_message(s->env, LIMIT_ARCHIVE_LISTINGS));
+    if ((status = inspector_open_bucket(s, query->url, &bucket, error)) != 0)
         return status;
     struct listing *l = req->listing = memory_alloc(sizeof *l);
     *l = (struct listing){s,
@@ -228,10 +226,10 @@ void listing_start(const struct session *session, struct listing_req *req, const
     static const struct async_type type = {.deliver = deliver, .cancel = cancel};
     req->cb = cb;
     async_begin(&req->async, &type, session->service->env);
-    char message[INSPECTOR_MESSAGE_SIZE];
-    int status = start(session, req, query, message);
+    struct error error;
+    int status = start(session, req, query, &error);
     if (status != 0) {
-        async_explain_text(&req->async, message);
+        async_explain_with(&req->async, &error);
         async_complete_later(&req->async, status);
     }
     async_submitted(&req->async);

@@ -72,13 +72,10 @@ static enum verification_state state_of(const struct verification *v)
                                                                         : VERIFICATION_PASSED;
 }
 
-static int describe(const struct verification *v, struct verification_view *view,
-                    char message[INSPECTOR_MESSAGE_SIZE])
+static int describe(const struct verification *v, struct verification_view *view, struct error *error)
 {
-    if (v == NULL) {
-        snprintf(message, INSPECTOR_MESSAGE_SIZE, "the node has run no verification since its start");
-        return ERR_NOT_FOUND;
-    }
+    if (v == NULL)
+        return error_set(error, ERR_NOT_FOUND, "the node has run no verification since its start");
     const struct verify_report *r = v->check != NULL ? archive_verify_report(v->check) : &v->report;
     *view = (struct verification_view){.state = state_of(v),
                                        .url = v->url,
@@ -100,17 +97,17 @@ static int describe(const struct verification *v, struct verification_view *view
     return 0;
 }
 
-static int start(struct service *s, const char *url, char message[INSPECTOR_MESSAGE_SIZE])
+static int start(struct service *s, const char *url, struct error *error)
 {
     struct verification *v = s->inspector->verification;
     const char *effective = url != NULL ? url : s->config->archive.url;
     struct bucket *bucket;
     if (v != NULL && v->check != NULL) {
-        snprintf(message, INSPECTOR_MESSAGE_SIZE, "the node is verifying %.300s; wait, or cancel that",
-                 v->url);
-        return strcmp(v->url, effective) == 0 ? 0 : ERR_IN_USE;
+        if (strcmp(v->url, effective) == 0)
+            return 0;
+        return error_set(error, ERR_IN_USE, "the node is verifying %.300s; wait, or cancel that", v->url);
     }
-    int status = inspector_open_bucket(s, url, &bucket, message);
+    int status = inspector_open_bucket(s, url, &bucket, error);
     if (status != 0)
         return status;
     verification_destroy(v);
@@ -126,28 +123,27 @@ static int start(struct service *s, const char *url, char message[INSPECTOR_MESS
 }
 
 int verification_start(const struct session *session, const char *url, struct verification_view *view,
-                       char message[INSPECTOR_MESSAGE_SIZE])
+                       struct error *error)
 {
-    int status = inspector_authorize(session, url != NULL ? ACL_ALTER : ACL_OPERATE, message);
+    int status = inspector_authorize(session, url != NULL ? ACL_ALTER : ACL_OPERATE, error);
     if (status != 0)
         return status;
-    status = start(session->service, url, message);
+    status = start(session->service, url, error);
     /* An invalid URL could contain a secret. */
     const char *detail = status == 0 && url != NULL ? url : "";
     access_change_end(access_change_begin(session, "verify-backup", "cluster", "", detail), status);
-    return status != 0 ? status : describe(session->service->inspector->verification, view, message);
+    return status != 0 ? status : describe(session->service->inspector->verification, view, error);
 }
 
-int verification_describe(const struct session *session, struct verification_view *view,
-                          char message[INSPECTOR_MESSAGE_SIZE])
+int verification_describe(const struct session *session, struct verification_view *view, struct error *error)
 {
-    int status = inspector_authorize(session, ACL_MONITOR, message);
-    return status != 0 ? status : describe(session->service->inspector->verification, view, message);
+    int status = inspector_authorize(session, ACL_MONITOR, error);
+    return status != 0 ? status : describe(session->service->inspector->verification, view, error);
 }
 
-int verification_abort(const struct session *session, char message[INSPECTOR_MESSAGE_SIZE])
+int verification_abort(const struct session *session, struct error *error)
 {
-    int status = inspector_authorize(session, ACL_OPERATE, message);
+    int status = inspector_authorize(session, ACL_OPERATE, error);
     if (status == 0 && session->service->inspector->verification != NULL)
         end_check(session->service->inspector->verification);
     return status;

@@ -203,22 +203,20 @@ static void on_event(struct topic_watch *events)
 }
 
 int pattern_watch_open(const struct session *session, const char *pattern, struct pattern_watch_owner owner,
-                       struct pattern_watch **watch, char message[PATTERN_WATCH_MESSAGE_SIZE])
+                       struct pattern_watch **watch, struct error *error)
 {
     struct error invalid;
     struct fair_hold memory = {0};
-    if (!session_take(session, POOL_CLIENT_STATE_BYTES, WATCH_BYTES, &memory)) {
-        snprintf(message, PATTERN_WATCH_MESSAGE_SIZE, "%s",
-                 session_pool_message(session, POOL_CLIENT_STATE_BYTES));
-        return ERR_OVERLOADED;
-    }
+    if (!session_take(session, POOL_CLIENT_STATE_BYTES, WATCH_BYTES, &memory))
+        return error_set(error, ERR_OVERLOADED, "%s", session_pool_message(session, POOL_CLIENT_STATE_BYTES));
+
     struct topic_regex *regex = topic_regex_create(pattern, &invalid);
     if (regex == NULL) {
-        snprintf(message, PATTERN_WATCH_MESSAGE_SIZE, "the pattern cannot be watched: %s",
-                 error_describe(&invalid));
         fair_hold_close(&memory);
-        return ERR_INVALID_ARGUMENT;
+        return error_set(error, ERR_INVALID_ARGUMENT, "the pattern cannot be watched: %s",
+                         error_describe(&invalid));
     }
+
     struct pattern_watch *w = *watch = memory_alloc(sizeof *w);
     *w = (struct pattern_watch){.session = session,
                                 .owner = owner,

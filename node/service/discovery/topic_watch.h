@@ -4,6 +4,7 @@
 #define SERVICE_DISCOVERY_TOPIC_WATCH_H
 
 #include "node/service/service.h"
+#include "proto/error.h"
 
 /* The node calls this after each change of the metadata. */
 void topic_watches_review(struct service *s);
@@ -28,8 +29,6 @@ void topic_watch_stop(struct topic_watch *w);
 
 /* ---- the topics that match a pattern, and that the session may describe ---- */
 
-enum { PATTERN_WATCH_MESSAGE_SIZE = 512 };
-
 struct pattern_watch;
 
 struct pattern_watch_owner {
@@ -43,9 +42,9 @@ struct pattern_watch_owner {
 };
 
 /* The pattern has RE2's syntax, and the session must outlive the watch. Returns 0, or ERR_INVALID_ARGUMENT or
- * ERR_OVERLOADED with a message. */
+ * ERR_OVERLOADED. */
 int pattern_watch_open(const struct session *session, const char *pattern, struct pattern_watch_owner owner,
-                       struct pattern_watch **watch, char message[PATTERN_WATCH_MESSAGE_SIZE]);
+                       struct pattern_watch **watch, struct error *error);
 void pattern_watch_close(struct pattern_watch *w);
 /* Calls `each` for the topics whose number of partitions has changed since the last call. A topic that is not
  * in the list has 0, and one that was created again is reported twice. */

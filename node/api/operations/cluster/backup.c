@@ -324,7 +324,7 @@ static bool is_forwarded(struct api_call *call)
 }
 
 static void respond_with_verification(struct api_call *call, int status, const struct verification_view *v,
-                                      const char *message)
+                                      const struct error *error)
 {
     static const char *const states[] = {[VERIFICATION_RUNNING] = "running",
                                          [VERIFICATION_PASSED] = "passed",
@@ -332,7 +332,7 @@ static void respond_with_verification(struct api_call *call, int status, const s
                                          [VERIFICATION_FAILED] = "failed",
                                          [VERIFICATION_CANCELED] = "canceled"};
     if (status != 0) {
-        api_fail(call, status, message);
+        api_fail_from(call, status, error);
         return;
     }
     json_t *damage = json_array();
@@ -355,26 +355,26 @@ static void respond_with_verification(struct api_call *call, int status, const s
 static void start_verification(struct api_call *call)
 {
     struct verification_view view;
-    char message[INSPECTOR_MESSAGE_SIZE];
+    struct error error = {0};
     if (!is_forwarded(call))
         respond_with_verification(
-            call, verification_start(call->session, api_string(call, "url", NULL), &view, message), &view,
-            message);
+            call, verification_start(call->session, api_string(call, "url", NULL), &view, &error), &view,
+            &error);
 }
 
 static void get_verification(struct api_call *call)
 {
     struct verification_view view;
-    char message[INSPECTOR_MESSAGE_SIZE];
+    struct error error = {0};
     if (!is_forwarded(call))
-        respond_with_verification(call, verification_describe(call->session, &view, message), &view, message);
+        respond_with_verification(call, verification_describe(call->session, &view, &error), &view, &error);
 }
 
 static void cancel_verification(struct api_call *call)
 {
-    char message[INSPECTOR_MESSAGE_SIZE];
+    struct error error = {0};
     if (!is_forwarded(call))
-        api_finish(call, verification_abort(call->session, message), message);
+        api_finish_from(call, verification_abort(call->session, &error), &error);
 }
 
 const struct api_operation backup_operations[] = {
