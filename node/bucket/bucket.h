@@ -99,4 +99,9 @@ void bucket_probe(struct bucket *b, struct bucket_req *req, bucket_cb cb);
 /* Makes the request idle without a callback, so it may be freed. Has no effect on an idle request. */
 void bucket_req_stop(struct bucket_req *req);
 
+static inline bool bucket_req_is_pending(const struct bucket_req *req)
+{
+    return req->operation != NULL;
+}
+
 #endif

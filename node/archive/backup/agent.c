@@ -2,6 +2,8 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/backup/internal.h"
 #include "node/archive/catalog/fetch.h"
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/sabotage.h"
@@ -14,6 +16,14 @@
 #include <stdlib.h>
 
 enum { HOLD_MAX_MS = 2 * WAVE_MAX_MS, PLAN_TIMEOUT_MS = 10000 };
+
+/* The end of the controller's round, a later hold, and the timer lead from any state to IDLE. */
+enum {
+    IDLE,      /* The node takes part in no round. */
+    HOLDING,   /* It holds its proposals, unless that hold has expired. */
+    RELEASED,  /* It keeps its report and its images for the controller. */
+    UPLOADING, /* It checks its access to the archive, and then uploads. */
+};
 
 struct group_image {
     struct list node;
@@ -29,8 +39,8 @@ struct reported_log {
 
 struct agent {
     struct backup *backup;
-    uint64_t round; /* 0 between two rounds. */
-    bool is_holding;
+    struct state_machine machine;
+    uint64_t round;      /* The id of the controller's round. */
     struct slice report; /* The packed response to the step `collect`. It is empty if the hold has expired. */
     struct list images;  /* Of struct group_image. */
     struct id_map images_by_id; /* The values are their struct raft_group_image. */
@@ -40,7 +50,7 @@ struct agent {
     struct reported_log *reported_logs;
     struct id_map reported_by_id; /* Empty during a hold, unless the catalog has all of them. */
 
-    Flotilla__Archive__Request *request; /* The request to upload, while it is being served. */
+    Flotilla__Archive__Request *request; /* The request to upload, in UPLOADING. */
     struct responder responder;
     struct history_req history;
     struct bucket_req check;
@@ -48,6 +58,27 @@ struct agent {
     uint64_t trusted_session; /* This node has seen the cuts of that controller in its own bucket. */
     uint64_t trusted_cut;     /* The last one for which it has uploaded. */
 };
+
+static const struct sm_state states[] = {
+    [IDLE] = {"idle", SM_BIT(HOLDING)},
+    [HOLDING] = {"holding", SM_BIT(RELEASED) | SM_BIT(IDLE)},
+    [RELEASED] = {"released", SM_BIT(UPLOADING) | SM_BIT(IDLE)},
+    [UPLOADING] = {"uploading", SM_BIT(IDLE)},
+};
+
+static void check_agent(const struct state_machine *m)
+{
+    const struct agent *a = container_of(m, struct agent, machine);
+
+    ASSERT((a->request != NULL) == sm_is(m, UPLOADING));
+    ASSERT(a->upload == NULL && !history_is_pending(&a->history) && !bucket_req_is_pending(&a->check));
+    /* No image outlasts its round, and none is taken before the release. */
+    ASSERT(sm_is(m, UPLOADING) || (list_empty(&a->images) && a->report.size == 0));
+    /* A controller that fails must not leave the logs pinned. */
+    ASSERT(env_timer_running(&a->timer) == !sm_is(m, IDLE));
+}
+
+static const struct sm_type agent_type = SM_TYPE("backup agent", states, check_agent);
 
 static void unpin_all(struct agent *a)
 {
@@ -82,7 +113,8 @@ static void end_round(struct agent *a)
     a->request = NULL;
     slice_unref(&a->report);
     a->round = 0;
-    a->is_holding = false;
+    if (!sm_is(&a->machine, IDLE))
+        sm_move(&a->machine, IDLE);
 }
 
 static void on_abandoned(struct env_timer *timer)
@@ -193,7 +225,7 @@ static void report_group(void *data, struct raft_group *g)
 static void release(struct agent *a)
 {
     const struct backup_options *o = &a->backup->options;
-    a->is_holding = false;
+    sm_move(&a->machine, RELEASED);
     if (!consensus_is_holding(o->consensus) && !env_sabotaged(o->env, SABOTAGE_CUT_STAGGERED))
         return;
     if (a->backup->coordinator != NULL)
@@ -321,6 +353,8 @@ static void upload(struct agent *a, Flotilla__Archive__Request *request, struct 
     a->responder = responder;
     pin_ranges(a, request->upload);
     env_timer_start(o->env, &a->timer, UPLOAD_TIMEOUT_MS * NS_PER_MS, on_abandoned);
+    sm_move(&a->machine, UPLOADING);
+
     if (o->bucket == NULL)
         reject_upload(a, "it lacks the setting `archive`");
     else
@@ -334,17 +368,18 @@ static void hold(struct agent *a, const Flotilla__Archive__Request *request)
     const struct backup_options *o = &a->backup->options;
     end_round(a);
     a->round = request->round;
-    a->is_holding = true;
+
     if (request->confirmed_round != a->reported_round)
         clear_reported(a);
     consensus_hold(o->consensus, min_u64(request->hold_ms, HOLD_MAX_MS));
     env_timer_start(o->env, &a->timer, PLAN_TIMEOUT_MS * NS_PER_MS, on_abandoned);
+    sm_move(&a->machine, HOLDING);
 }
 
 /* The conductor's release and the controller's collection can arrive in either order. */
 static void end_hold(struct agent *a, bool sends_report, struct responder *responder)
 {
-    if (a->is_holding)
+    if (sm_is(&a->machine, HOLDING))
         release(a);
     if (a->report.size == 0)
         responder_send(responder, ERR_TIMED_OUT, NULL);
@@ -354,8 +389,10 @@ static void end_hold(struct agent *a, bool sends_report, struct responder *respo
 
 void agent_serve(struct agent *a, Flotilla__Archive__Request *request, struct responder responder)
 {
-    bool is_current = request->round == a->round && a->round != 0 && a->request == NULL;
-    if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_UPLOAD && is_current && !a->is_holding) {
+    bool is_current =
+        request->round == a->round && sm_is_any(&a->machine, SM_BIT(HOLDING) | SM_BIT(RELEASED));
+    if (request->step_case == FLOTILLA__ARCHIVE__REQUEST__STEP_UPLOAD && is_current &&
+        sm_is(&a->machine, RELEASED)) {
         upload(a, request, responder);
         return;
     }
@@ -387,6 +424,7 @@ struct agent *agent_create(struct backup *b)
     a->backup = b;
     a->history.data = a->check.data = a;
     list_init(&a->images);
+    sm_init(&a->machine, &agent_type);
     return a;
 }
 

@@ -313,7 +313,7 @@ static bool awaits_skip(const struct clearance *c)
                             !o->is_taking_over && !backup_has_conflict(c->backup));
 }
 
-static void judge_cut(struct clearance *c, const Flotilla__Archive__Header *h)
+static void evaluate_cut(struct clearance *c, const Flotilla__Archive__Header *h)
 {
     uint64_t owner = meta_of(c)->owner;
     if (shows_promotion(c)) {
@@ -340,7 +340,7 @@ static void decide(struct clearance *c)
     } else if (o->bucket == NULL || (e->has_no_cut && !has_standby(c))) {
         settle(c, ROLE_PRIMARY);
     } else if (e->newest != NULL && (meta_of(c)->owner != 0 || is_overdue)) {
-        judge_cut(c, e->newest);
+        evaluate_cut(c, e->newest);
     } else if ((e->is_granted || c->is_accepted) && (c->finding.role != ROLE_UNASSIGNED || !is_new(c))) {
         conclude(c, ROLE_PRIMARY);
     } else if (c->finding.is_checking && is_overdue) {

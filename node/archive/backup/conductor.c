@@ -4,6 +4,8 @@
  * The clients of a node therefore wait only for nodes that have recently been about as fast, or faster. Times
  * decide only whether an attempt succeeds, and never whether a cut is consistent. */
 #include "node/archive/backup/internal.h"
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
@@ -12,6 +14,12 @@
 #include <stdlib.h>
 
 enum { WAVE_MIN_MS = 10, WAVE_FACTOR = 4 };
+
+enum {
+    IDLE,      /* No request is being served. */
+    HOLDING,   /* A wave waits for the confirmations of its nodes. */
+    RELEASING, /* The instant has passed, and the releases are being sent. */
+};
 
 struct held_node {
     uint32_t id;
@@ -30,15 +38,34 @@ struct conductor {
     /* How long a wave may last once any node is holding. It grows if late nodes have cost a restore point. */
     uint64_t tolerance_ms;
 
-    uint64_t round, confirmed_round; /* `round` is 0 between two rounds. */
+    struct state_machine machine;
+    uint64_t round, confirmed_round; /* Those of the request. */
     bool is_retry;                   /* Late nodes may have cost the previous round its restore point. */
     bool has_holder;
-    uint64_t wave_ms, wave_began_ms; /* `wave_ms` is 0 after the instant. */
+    uint64_t wave_ms, wave_began_ms; /* The timeout and the start of the current wave. */
     unsigned pending, released;
     struct env_timer timer;
     struct responder responder;
     Flotilla__Archive__Conducted result;
 };
+
+static const struct sm_state states[] = {
+    [IDLE] = {"idle", SM_BIT(HOLDING)},
+    [HOLDING] = {"holding", SM_BIT(RELEASING) | SM_BIT(IDLE)},
+    [RELEASING] = {"releasing", SM_BIT(IDLE)},
+};
+
+static void check_conductor(const struct state_machine *m)
+{
+    const struct conductor *c = container_of(m, struct conductor, machine);
+
+    ASSERT((c->result.node_ids != NULL) == sm_is(m, RELEASING));
+    ASSERT(c->result.n_node_ids == 0);
+    /* No node is released before the last wave has ended. */
+    ASSERT(!sm_is(m, RELEASING) || (c->pending == 0 && c->wave_ms == WAVE_MIN_MS));
+}
+
+static const struct sm_type conductor_type = SM_TYPE("backup conductor", states, check_conductor);
 
 static struct held_node *find_node(const struct conductor *c, uint32_t id)
 {
@@ -61,7 +88,9 @@ static void finish(struct conductor *c, int status)
     env_timer_stop(c->env, &c->timer);
     free(c->result.node_ids);
     flotilla__archive__conducted__init(&c->result);
-    c->round = c->wave_ms = 0;
+
+    if (!sm_is(&c->machine, IDLE))
+        sm_move(&c->machine, IDLE);
 }
 
 /* ---- releasing ---- */
@@ -100,9 +129,11 @@ static void take_instant(struct conductor *c)
     const struct backup *b = c->backup;
     if (b->probe.instant != NULL)
         b->probe.instant(b->probe.data, b, c->round);
-    c->wave_ms = c->released = 0;
+
+    c->released = 0;
     c->result.time_ms = cluster_time_ms(b->options.cluster);
     c->result.node_ids = memory_alloc((c->count + 1) * sizeof *c->result.node_ids);
+    sm_move(&c->machine, RELEASING);
     release_nodes(&c->timer);
 }
 
@@ -125,7 +156,7 @@ static void on_held(void *data, uint32_t node_id, int status, Flotilla__Archive_
 {
     struct conductor *c = data;
     struct held_node *n = find_node(c, node_id);
-    bool is_current = c->wave_ms != 0 && (response == NULL || response->held_round == c->round);
+    bool is_current = sm_is(&c->machine, HOLDING) && (response == NULL || response->held_round == c->round);
     flotilla__archive__response__free_unpacked(response, NULL);
     if (n == NULL || status == ERR_TIMED_OUT)
         return;
@@ -231,6 +262,7 @@ void conductor_serve(struct conductor *c, const Flotilla__Archive__Request *requ
     }
     c->has_holder = false;
     c->wave_ms = WAVE_FACTOR * WAVE_MAX_MS;
+    sm_move(&c->machine, HOLDING);
     next_wave(&c->timer);
 }
 
@@ -240,6 +272,7 @@ struct conductor *conductor_create(struct backup *b)
     c->backup = b;
     c->env = b->options.env;
     c->tolerance_ms = WAVE_MIN_MS;
+    sm_init(&c->machine, &conductor_type);
     return c;
 }
 

@@ -4,6 +4,7 @@
 #include "node/archive/backup/adopter.h"
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/remote/sweep.h"
+#include "node/base/assert.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/sabotage.h"
@@ -32,6 +33,59 @@ enum {
 
 static void begin_round(struct env_timer *timer);
 
+/* ---- the state machine ---- */
+
+#define TO(state) SM_BIT(ROUND_##state)
+
+static const struct sm_state round_states[] = {
+    [ROUND_PAUSED] = {"paused", TO(CHECKING)},
+    [ROUND_DISABLED] = {"disabled", TO(CHECKING)},
+    [ROUND_CHECKING] = {"checking", TO(HOLDING) | TO(WRITING_SECTIONS) | TO(ANNOUNCING) | TO(CHANGING_CLAIM) |
+                                        TO(COUNTING) | TO(RECORDING) | TO(DISABLED) | TO(PAUSED)},
+    [ROUND_HOLDING] = {"holding", TO(COLLECTING)},
+    [ROUND_COLLECTING] = {"collecting", TO(SURVEYING) | TO(PAUSED)},
+    [ROUND_SURVEYING] = {"surveying", TO(UPLOADING) | TO(RECORDING) | TO(PAUSED)},
+    [ROUND_UPLOADING] = {"uploading", TO(WRITING_SECTIONS) | TO(ANNOUNCING) | TO(RECORDING) | TO(PAUSED)},
+    [ROUND_WRITING_SECTIONS] = {"writing sections", TO(ANNOUNCING) | TO(PAUSED)},
+    [ROUND_ANNOUNCING] = {"announcing", TO(WRITING_CUT) | TO(PAUSED)},
+    [ROUND_WRITING_CUT] = {"writing cut", TO(RECORDING) | TO(PAUSED)},
+    [ROUND_CHANGING_CLAIM] = {"changing claim", TO(CHANGING_CLAIM) | TO(RECORDING) | TO(PAUSED)},
+    [ROUND_COUNTING] = {"counting", TO(RECORDING) | TO(PAUSED)},
+    [ROUND_RECORDING] = {"recording", TO(RECORDING) | TO(PAUSED)},
+};
+
+static void check_round(const struct state_machine *m)
+{
+    const struct backup_coordinator *c = container_of(m, struct backup_coordinator, machine);
+    const struct backup_round *r = &c->round;
+
+    /* A state is entered before it starts its operation, and after that of the previous state has ended. */
+    ASSERT(r->pending == 0 && !history_is_pending(&c->history));
+    ASSERT(!bucket_req_is_pending(&c->request) && !bucket_req_is_pending(&c->writer.request));
+
+    ASSERT(env_timer_running(&c->timer) == sm_is_any(m, TO(PAUSED) | TO(DISABLED)));
+    ASSERT((r->id == 0) == sm_is(m, ROUND_PAUSED));
+    ASSERT((c->change != NULL) == sm_is_any(m, TO(ANNOUNCING) | TO(RECORDING)));
+    ASSERT((r->content.size > 0) == sm_is(m, ROUND_ANNOUNCING));
+
+    if (sm_is_any(m, TO(CHECKING) | TO(HOLDING) | TO(CHANGING_CLAIM) | TO(COUNTING)))
+        ASSERT(r->plan == NULL);
+    if (sm_is_any(m, TO(SURVEYING) | TO(UPLOADING)))
+        ASSERT(r->plan != NULL &&
+               cut_plan_leader(r->plan, METADATA_GROUP_ID) == cluster_self(options(c)->cluster));
+
+    /* No node holds or uploads for an archive that another cluster owns. */
+    if (sm_is_any(m, TO(HOLDING) | TO(COLLECTING) | TO(SURVEYING) | TO(UPLOADING)))
+        ASSERT(c->catalog.header != NULL && r->meta.ownership.conflict == 0);
+    /* The catalog is ahead of the bucket by the round's own cut. */
+    if (sm_is_any(m, TO(WRITING_SECTIONS) | TO(ANNOUNCING) | TO(WRITING_CUT)))
+        ASSERT(c->catalog.header != NULL && c->catalog.header->id == r->id);
+}
+
+static const struct sm_type round_type = SM_TYPE("backup round", round_states, check_round);
+
+/* ---- requests to the nodes ---- */
+
 static void send_to(struct backup_coordinator *c, uint32_t node_id, Flotilla__Archive__Request *request,
                     uint64_t timeout_ms, backup_call_cb cb)
 {
@@ -44,8 +98,10 @@ static void send_to(struct backup_coordinator *c, uint32_t node_id, Flotilla__Ar
 static struct cut_participant *participant(struct backup_coordinator *c, uint32_t node_id)
 {
     struct cut_participant *p = c->round.participants;
-    while (p->node_id != node_id)
+    while (p < c->round.participants + c->round.count && p->node_id != node_id)
         p++;
+
+    ASSERT(p < c->round.participants + c->round.count);
     return p;
 }
 
@@ -60,39 +116,47 @@ static void clear_round(struct backup_coordinator *c)
         flotilla__archive__response__free_unpacked(c->round.participants[i].report, NULL);
         flotilla__archive__response__free_unpacked(c->round.participants[i].uploaded, NULL);
     }
-    c->round = (struct cut_attempt){0};
+    c->round = (struct backup_round){0};
+}
+
+/* The status then points into the catalog and the round. */
+static void describe_catalog(struct backup_coordinator *c, Flotilla__Archive__Status *status)
+{
+    const Flotilla__Archive__Header *h = c->catalog.header;
+    status->restore_point = h->restore_point;
+    status->restore_point_ms = h->restore_point != 0 ? h->restore_point_ms : 0;
+
+    /* Cuts keep the time of a clock that was ahead, from which no lag can be derived. */
+    bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
+    /* Until the upload of a takeover is complete, the restore point has the other cluster's state. */
+    bool may_be_foreign = h->branch != 0 && (h->has_started_over || h->n_regressed_group_ids > 0);
+    status->confirmed_ms = max_i64(c->confirmed_ms, is_past && !may_be_foreign ? h->restore_point_ms : 0);
+    status->oldest_ms = h->restore_point != 0 ? max_i64(c->sweeper.oldest_ms, h->first_restore_point_ms) : 0;
+
+    if (c->round.is_archived)
+        status->stale = c->stale_groups > 0 ? &c->round.stale.message : NULL;
+    status->is_final = h->is_final;
+    status->timeline = h->timeline;
+    status->gaps = h->gaps;
+    status->n_gaps = h->n_gaps;
+
+    status->live_bytes = status->remote_bytes = 0;
+    LIST_FOR_EACH (node, &c->catalog.groups) {
+        const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
+        status->live_bytes += catalog_group_bytes(g);
+        status->remote_bytes += remote_log_bytes(&g->remote);
+    }
 }
 
 void coordinator_publish_status(struct backup_coordinator *c)
 {
     const Flotilla__Archive__Header *h = c->catalog.header;
-    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     Flotilla__Archive__Status status = *backup_status(c->backup);
-    if (backup_has_conflict(c->backup)) {
+    if (backup_has_conflict(c->backup))
         flotilla__archive__status__init(&status);
-    } else if (h != NULL && archive_is_own_cut(&metadata_archive(metadata(c))->ownership, h->id)) {
-        status.restore_point = h->restore_point;
-        status.restore_point_ms = h->restore_point != 0 ? h->restore_point_ms : 0;
-        /* Cuts keep the time of a clock that was ahead, from which no lag can be derived. */
-        bool is_past = h->restore_point_ms <= cluster_time_ms(options(c)->cluster);
-        /* Until the upload of a takeover is complete, the restore point has the other cluster's state. */
-        bool may_be_foreign = h->branch != 0 && (h->has_started_over || h->n_regressed_group_ids > 0);
-        status.confirmed_ms = max_i64(c->confirmed_ms, is_past && !may_be_foreign ? h->restore_point_ms : 0);
-        status.oldest_ms =
-            h->restore_point != 0 ? max_i64(c->sweeper.oldest_ms, h->first_restore_point_ms) : 0;
-        if (c->round.is_archived)
-            status.stale = c->stale_groups > 0 ? &c->round.stale.message : NULL;
-        status.is_final = h->is_final;
-        status.timeline = h->timeline;
-        status.gaps = h->gaps;
-        status.n_gaps = h->n_gaps;
-        status.live_bytes = status.remote_bytes = 0;
-        LIST_FOR_EACH (node, &c->catalog.groups) {
-            const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
-            status.live_bytes += catalog_group_bytes(g);
-            status.remote_bytes += remote_log_bytes(&g->remote);
-        }
-    }
+    else if (h != NULL && archive_is_own_cut(&metadata_archive(metadata(c))->ownership, h->id))
+        describe_catalog(c, &status);
+
     status.anchor_cut = c->anchor_cut;
     adopter_describe(c->backup->adopter, &status);
     status.stale_groups = c->stale_groups;
@@ -104,6 +168,8 @@ void coordinator_publish_status(struct backup_coordinator *c)
     status.awaits_accepted_loss = c->round.awaits_accepted_loss;
     status.verified_ms = archive_scrubber_verified_ms(c->scrubber);
     status.failure = c->round.failure;
+
+    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_STATUS;
     request.status = &status;
     for (unsigned i = 0; i < cluster_peer_count(options(c)->cluster); i++) {
@@ -132,8 +198,10 @@ void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms)
 {
     coordinator_publish_status(c);
     check_spares(c);
+
     clear_round(c);
     env_timer_start(c->env, &c->timer, pause_ms * NS_PER_MS, begin_round);
+    sm_move(&c->machine, ROUND_PAUSED);
 }
 
 void coordinator_note_failure(struct backup_coordinator *c, const char *format, ...)
@@ -176,11 +244,12 @@ void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
                           backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1));
 }
 
-struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
+struct cluster_op *coordinator_begin_change(struct backup_coordinator *c, enum round_state state,
                                             void (*then)(struct backup_coordinator *c))
 {
     c->change = memory_alloc(sizeof *c->change);
     *c->change = (struct state_change){.coordinator = c, .then = then};
+    sm_move(&c->machine, state);
     return &c->change->op;
 }
 
@@ -190,7 +259,7 @@ void coordinator_on_changed(struct cluster_op *op)
     struct backup_coordinator *c = change->coordinator;
     if (c != NULL) {
         c->change = NULL;
-        if (op->status != 0 && c->round.content.size > 0)
+        if (op->status != 0 && sm_is(&c->machine, ROUND_ANNOUNCING))
             catalog_clear(&c->catalog); /* It has a cut that will not be written. */
         if (op->status != 0)
             coordinator_fail_round(c, op->error->message);
@@ -218,8 +287,8 @@ void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryDa
     wanted.role = c->round.meta.role;
     wanted.location = c->round.meta.location;
     wanted.remote = remote;
-    cluster_set_archive(options(c)->cluster, coordinator_begin_change(c, on_meta_stored), &wanted,
-                        coordinator_on_changed);
+    cluster_set_archive(options(c)->cluster, coordinator_begin_change(c, ROUND_RECORDING, on_meta_stored),
+                        &wanted, coordinator_on_changed);
 }
 
 void coordinator_store_meta(struct backup_coordinator *c)
@@ -251,11 +320,14 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
 
 void coordinator_start_uploads(struct backup_coordinator *c)
 {
-    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
+    sm_move(&c->machine, ROUND_UPLOADING);
+
     coordinator_withhold_lost_tails(c);
     cut_plan_omit_announcements(c->round.plan, c->announcements_after, c->announcements_end);
     c->policy.round++;
     cut_plan_choose_ranges(c->round.plan, &c->policy, REWRITE_MIN_BYTES + 2 * c->appended_bytes);
+
+    Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_UPLOAD;
     for (unsigned i = 0; i < c->round.count; i++) {
         uint32_t node_id = c->round.participants[i].node_id;
@@ -292,7 +364,7 @@ static void choose_conductor(struct backup_coordinator *c)
         c->conductor_id = c->round.first_peer;
 }
 
-static void judge_reports(struct backup_coordinator *c)
+static void evaluate_reports(struct backup_coordinator *c)
 {
     if (c->round.plan != NULL)
         c->stale_groups = (uint32_t)cut_plan_accept_images(c->round.plan);
@@ -317,7 +389,7 @@ static void judge_reports(struct backup_coordinator *c)
 
 static void note_response_time(struct backup_coordinator *c, uint32_t node_id)
 {
-    struct cut_attempt *r = &c->round;
+    struct backup_round *r = &c->round;
     if (host_of_node(node_id) == host_of_node(cluster_self(options(c)->cluster)))
         return;
     if (r->first_peer == 0)
@@ -338,7 +410,7 @@ static void on_reported(void *data, uint32_t node_id, int status, Flotilla__Arch
         cut_plan_add_report(c->round.plan, node_id, response->report);
     }
     if (--c->round.pending == 0)
-        judge_reports(c);
+        evaluate_reports(c);
 }
 
 static void add_partitions(void *plan, const struct topic_meta *topic)
@@ -354,7 +426,8 @@ static void add_partitions(void *plan, const struct topic_meta *topic)
 /* A topic that this node has yet to apply can have no record from before the instant. */
 void coordinator_list_groups(struct backup_coordinator *c, uint64_t round)
 {
-    if (round != c->round.id || c->round.plan != NULL)
+    if (!sm_is_any(&c->machine, TO(HOLDING) | TO(COLLECTING)) || round != c->round.id ||
+        c->round.plan != NULL)
         return;
     c->round.plan = cut_plan_create(&c->catalog);
     cut_plan_add_group(c->round.plan, METADATA_GROUP_ID);
@@ -387,16 +460,22 @@ static void on_conducted(void *data, uint32_t node_id, int status, Flotilla__Arc
 {
     struct backup_coordinator *c = data;
     (void)node_id;
+    c->round.pending--;
+    sm_move(&c->machine, ROUND_COLLECTING);
+
     if (status == 0 && response->conducted != NULL)
         collect_reports(c, response->conducted);
     flotilla__archive__response__free_unpacked(response, NULL);
-    if (--c->round.pending == 0)
-        judge_reports(c);
+
+    if (c->round.pending == 0)
+        evaluate_reports(c);
 }
 
 void coordinator_hold_nodes(struct backup_coordinator *c)
 {
     struct cluster *cluster = options(c)->cluster;
+    sm_move(&c->machine, ROUND_HOLDING);
+
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_CONDUCT;
     request.conduct = &c->conduct;
@@ -420,6 +499,8 @@ static void begin_round(struct env_timer *timer)
     c->round.began_ms = env_now_ms(c->env);
     c->round.meta = *metadata_archive(metadata(c));
     c->round.meta.job = c->round.meta.integrity = c->round.meta.remote = (ProtobufCBinaryData){0};
+    sm_move(&c->machine, ROUND_CHECKING);
+
     /* No cut can prove that the remote logs are gone if the bucket is lost for good. `backup restart` then
      * stands for the proof. */
     if (c->round.meta.location == 0 && c->failed_rounds > LEADERLESS_ROUNDS &&
@@ -430,6 +511,7 @@ static void begin_round(struct env_timer *timer)
     }
     if (!backup_is_expected(c->backup)) {
         env_timer_start(c->env, timer, RETRY_MIN_MS * NS_PER_MS, begin_round);
+        sm_move(&c->machine, ROUND_DISABLED);
     } else if (c->round.meta.owner == 0) {
         env_random_bytes(c->env, &c->round.meta.owner, sizeof c->round.meta.owner);
         coordinator_store_meta(c);
@@ -461,6 +543,8 @@ struct backup_coordinator *coordinator_create(struct backup *b, uint64_t term)
     catalog_init(&c->catalog);
     catalog_init(&c->rollback.common);
     sweeper_init(&c->sweeper, b);
+
+    sm_init(&c->machine, &round_type);
     env_timer_start(c->env, &c->timer, 0, begin_round);
     return c;
 }
@@ -472,7 +556,7 @@ uint64_t coordinator_term(const struct backup_coordinator *c)
 
 void coordinator_hurry(struct backup_coordinator *c)
 {
-    if (c->round.id == 0 && c->failed_rounds == 0)
+    if (sm_is(&c->machine, ROUND_PAUSED) && c->failed_rounds == 0)
         env_timer_start(c->env, &c->timer, 0, begin_round);
 }
 

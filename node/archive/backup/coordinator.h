@@ -1,4 +1,19 @@
-/* The state that the files of the backup's coordinator share. The rest of the backup uses internal.h. */
+/* The state that the files of the backup's coordinator share. The rest of the backup uses internal.h.
+ *
+ * The coordinator runs one *round* at a time. A round that makes a restore point takes this path:
+ *
+ *     PAUSED -> CHECKING -> HOLDING -> COLLECTING -> SURVEYING -> UPLOADING
+ *            -> [WRITING_SECTIONS] -> ANNOUNCING -> WRITING_CUT -> PAUSED
+ *
+ * If CHECKING finds that something else must happen first, the round does only that:
+ *
+ *     CHECKING -> RECORDING -> PAUSED                           the metadata is out of date
+ *     CHECKING -> CHANGING_CLAIM -> [RECORDING] -> PAUSED       a conflict with another cluster begins or
+ * ends CHECKING -> COUNTING -> [RECORDING] -> PAUSED             the cluster has been rolled back CHECKING ->
+ * [WRITING_SECTIONS] -> ANNOUNCING -> ...       a cut without new entries is due
+ *
+ * A failure leads to PAUSED, and so does a round without news. Each state waits for one kind of operation,
+ * whose callback leaves it. coordinator.c has the table of all transitions, and the invariants. */
 #ifndef ARCHIVE_BACKUP_COORDINATOR_H
 #define ARCHIVE_BACKUP_COORDINATOR_H
 
@@ -6,12 +21,29 @@
 #include "node/archive/backup/plan.h"
 #include "node/archive/catalog/sections.h"
 #include "node/archive/catalog/timeline.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 
 enum {
     /* After this many rounds in which some groups had no leader, the others are archived without them. */
     LEADERLESS_ROUNDS = 3,
+};
+
+enum round_state {
+    ROUND_PAUSED,           /* The timer begins the next round. */
+    ROUND_DISABLED,         /* The cluster should have no backup at present. The timer checks that again. */
+    ROUND_CHECKING,         /* The newest cut is being read, to check the archive and its owner. */
+    ROUND_HOLDING,          /* The conductor holds and releases the nodes. */
+    ROUND_COLLECTING,       /* The nodes send their reports. */
+    ROUND_SURVEYING,        /* The bucket is searched for signs that this cluster is a copy. */
+    ROUND_UPLOADING,        /* The leaders upload the entries that the archive lacks. */
+    ROUND_WRITING_SECTIONS, /* The sections of a full cut are being written. */
+    ROUND_ANNOUNCING,       /* The id of the cut is being committed to the metadata log. */
+    ROUND_WRITING_CUT,      /* The object of the cut is being created. */
+    ROUND_CHANGING_CLAIM,   /* A claim on the archive is being written or deleted. */
+    ROUND_COUNTING,         /* Earlier cuts are being read, to count the records that a rollback has lost. */
+    ROUND_RECORDING,        /* Any other change of the metadata is being committed. */
 };
 
 struct cut_participant {
@@ -26,35 +58,39 @@ struct state_change {
     void (*then)(struct backup_coordinator *c);
 };
 
-struct cut_attempt {
+/* The data of one round. It is zeroed in ROUND_PAUSED. */
+struct backup_round {
     uint64_t id; /* Also that of its cut. */
     uint64_t began_ms;
     int64_t time_ms;          /* The cluster's time at the hold. */
     struct archive_meta meta; /* As of the round's start, without the job and the Location. */
     struct cut_participant participants[CLUSTER_NODES_MAX];
-    unsigned count, pending;
+    unsigned count;
+    unsigned pending;      /* The requests to nodes for which the state waits. */
     uint64_t collected_ms; /* The env_now_ms at which the reports were requested. */
     uint32_t first_peer;   /* The first node of another host that has responded to that. */
     bool has_prompt_peer, has_second_host;
-    struct staleness stale; /* Its count is 0 unless the round's cut is stale. */
-    bool is_archived;       /* The archive has the round's instant, except for stale groups. */
-    bool has_late_node, is_read_only;
-    struct cut_plan *plan;
-    uint64_t copy_id; /* The running copy when the plan was made, or 0. */
-    uint64_t settled_group_id;
+    struct staleness stale;    /* Its count is 0 unless the round's cut is stale. */
+    bool is_archived;          /* The archive has the round's instant, except for stale groups. */
+    bool has_late_node;        /* A node has not confirmed its hold, or has not reported, in time. */
+    bool is_read_only;         /* The cluster is demoted, and each node that has reported rejects writes. */
+    struct cut_plan *plan;     /* NULL until this node's own hold ends. */
+    uint64_t copy_id;          /* The running copy when the plan was made, or 0. */
+    uint64_t settled_group_id; /* A Raft group below this id that the cut lacks has been deleted. */
     char failure[2 * BUCKET_MESSAGE_SIZE];
-    bool has_other_owner, awaits_accepted_loss;
-    int64_t rival_restarted_ms;         /* See Status. */
-    struct slice content;               /* The packed cut, while it is being announced. */
+    bool has_other_owner;               /* The archive's cluster is not even a copy of this one. */
+    bool awaits_accepted_loss;          /* The archive has disappeared with the only copy of some records. */
+    int64_t rival_restarted_ms;         /* In a conflict, the `restarted_ms` of the other cluster's cut. */
+    struct slice content;               /* The packed cut, in ROUND_ANNOUNCING. */
     uint64_t announced_after;           /* The applied index of the metadata log before that. */
     uint64_t damaged_cut;               /* The newest cut, if it cannot be loaded. */
-    uint64_t places[CLUSTER_NODES_MAX]; /* See Header. */
+    uint64_t places[CLUSTER_NODES_MAX]; /* The backup_place of each host, for the cut. */
     struct clock_record clock;
     struct timeline timeline;
     size_t place_count;
-    bool has_moved;           /* No host has reported the place that the newest cut has for it. */
-    bool has_unjudged_upload; /* The survey has met an upload of a partition without a leader. */
-    struct id_map images;     /* The reported ones by their group ids, for the survey. */
+    bool has_moved;             /* No host has reported the place that the newest cut has for it. */
+    bool has_leaderless_upload; /* The survey has met an upload of a partition without a leader. */
+    struct id_map images;       /* The reported ones by their group ids, for the survey. */
 };
 
 /* See rollback_count.c. */
@@ -74,15 +110,16 @@ struct backup_coordinator {
     struct history_req history;
     struct bucket_req request;
     struct section_writer writer;
-    struct state_change *change;
-    struct cut_attempt round;
+    struct state_change *change;  /* NULL except in ROUND_ANNOUNCING and ROUND_RECORDING. */
+    struct state_machine machine; /* Has an enum round_state. */
+    struct backup_round round;
 
     /* The newest cut of the last listing if it was this cluster's, and otherwise 0. A successful write proves
      * less, because another owner's sweep frees old numbers. */
     uint64_t listed_cut;
     bool has_surveyed;           /* No upload from before the start of the cluster remains to be checked. */
     uint64_t revoking_cut_id;    /* A demotion ends once this cut has been listed. */
-    bool is_claimed;             /* See Status. */
+    bool is_claimed;             /* Another cluster may need the archive, so nothing is deleted. */
     uint64_t protected_until_ms; /* After a release, the env_now_ms by which a running claimant has claimed
                                     again. */
     /* The entries of the metadata log after the first index, up to the second, only announce cuts. */
@@ -95,7 +132,7 @@ struct backup_coordinator {
     unsigned leaderless_rounds, damaged_rounds;
     uint32_t stale_groups;
     int64_t confirmed_ms;
-    uint64_t anchor_cut; /* See Status. */
+    uint64_t anchor_cut; /* The newest cut that is known to belong to this cluster, or 0. */
     uint64_t confirmed_round,
         confirmed_cut_id; /* The last round that gave a restore point, and that restore point. */
     uint64_t appended_bytes;
@@ -120,72 +157,78 @@ static inline const struct metadata *metadata(const struct backup_coordinator *c
     return cluster_metadata(options(c)->cluster);
 }
 
+/* A function whose comment begins with "Enters" takes over the round, so its caller must return. It may also
+ * end the round immediately. One that begins with "May enter" returns true if it has taken over. */
+
 /* ---- coordinator.c ---- */
 
 /* While the bucket cannot be read, the figures stay those of the previous status. */
 void coordinator_publish_status(struct backup_coordinator *c);
-/* Publishes the status, and begins the next round after the pause. */
-void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms);
 /* Keeps only the round's first failure. */
 __attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct backup_coordinator *c,
                                                                     const char *format, ...);
-void coordinator_stop_remote_sweep(void *data);
-/* Ends a round that gave no restore point. An election is an everyday cause, so the first failures log
- * nothing. */
-void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
-/* Counts and logs such a round, but does not end it. */
+/* Counts and logs a round that gave no restore point. An election is an everyday cause, so the first failures
+ * log nothing. */
 void coordinator_count_failure(struct backup_coordinator *c);
-/* Returns an operation that the caller must submit with coordinator_on_changed. `then` continues the round
- * after a success, and a failure ends it. */
-struct cluster_op *coordinator_begin_change(struct backup_coordinator *c,
+void coordinator_stop_remote_sweep(void *data);
+
+/* Enters ROUND_PAUSED for `pause_ms`, and publishes the status. Every round ends here. */
+void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms);
+/* Enters ROUND_PAUSED after counting a failure. The pause grows with each failure. */
+void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
+/* Enters ROUND_HOLDING. The archive must belong to this cluster. */
+void coordinator_hold_nodes(struct backup_coordinator *c);
+/* Enters ROUND_UPLOADING. */
+void coordinator_start_uploads(struct backup_coordinator *c);
+/* Enters `state`, which is ROUND_ANNOUNCING or ROUND_RECORDING. Returns an operation that the caller must
+ * submit with coordinator_on_changed. `then` leaves the state after a success, and a failure ends the round.
+ */
+struct cluster_op *coordinator_begin_change(struct backup_coordinator *c, enum round_state state,
                                             void (*then)(struct backup_coordinator *c));
 void coordinator_on_changed(struct cluster_op *op);
-/* Ends the round by storing the ownership, the role and the location of `round.meta`, and a packed Location.
- */
-void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote);
-/* Does the same with the current Location. */
+/* Enters ROUND_RECORDING, to store the ownership, the role and the location of `round.meta`. */
 void coordinator_store_meta(struct backup_coordinator *c);
-/* Ends the round by storing the role. */
+/* Enters ROUND_RECORDING, to store the same fields and a packed Location. */
+void coordinator_store_meta_with(struct backup_coordinator *c, ProtobufCBinaryData remote);
+/* Enters ROUND_RECORDING, to store the same fields with another role. */
 void coordinator_change_role(struct backup_coordinator *c, enum cluster_role role);
-/* Continues a round whose archive has been checked. */
-void coordinator_hold_nodes(struct backup_coordinator *c);
-/* Continues a round after its survey. */
-void coordinator_start_uploads(struct backup_coordinator *c);
 
 /* ---- coordinator_check.c ---- */
 
-/* Loads and checks the newest cut, and then continues or ends the round. */
+/* Continues ROUND_CHECKING after the probe of the bucket. */
 void coordinator_on_probed(struct bucket_req *req, int status);
 
 /* ---- rollback_count.c ---- */
 
-/* Returns true if it takes over the rest of a round in conflict, to add the number of records to an open
- * LOSS_ROLLBACK. */
+/* May enter ROUND_COUNTING during a conflict, to add the number of records to an open LOSS_ROLLBACK. */
 bool coordinator_count_rollback(struct backup_coordinator *c);
 
 /* ---- ownership.c ---- */
 
 /* Returns true if this cluster may write the cut after `h`, which the coordinator's `history` has just found.
- * Otherwise it takes over the rest of the round. */
+ * Otherwise it has taken over the round, to fence the cluster or to handle the conflict. */
 bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archive__Header *h);
-/* Ends the round by deleting the claim on the archive. */
-void coordinator_release_claim(struct backup_coordinator *c);
-/* Ends the round by taking the next step of a conflict about the cut `h`. */
+/* Enters the state for the next step of a conflict about the cut `h`: first ROUND_RECORDING, in a later round
+ * ROUND_CHANGING_CLAIM, and then ROUND_COUNTING. */
 void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__Header *h);
-/* Returns true, and ends the round, if the cluster has to skip offsets first. That needs no bucket. */
+/* Enters ROUND_CHANGING_CLAIM, to delete the claims on the archive. */
+void coordinator_release_claim(struct backup_coordinator *c);
+/* May enter ROUND_RECORDING, if the cluster or some of its logs have to skip offsets. That needs no bucket.
+ */
 bool coordinator_skip_if_due(struct backup_coordinator *c);
+/* Writes the claim on the archive, without changing the state. */
 void coordinator_put_claim(struct backup_coordinator *c, bucket_cb cb);
 
 /* ---- lost_tails.c ---- */
 
 /* Keeps the logs that lack archived entries out of `round.plan`, and reports their losses. */
 void coordinator_withhold_lost_tails(struct backup_coordinator *c);
-/* Returns true, and ends the round, if such logs have to skip offsets first. That needs no bucket. */
+/* May enter ROUND_RECORDING, if such logs have to skip offsets. */
 bool coordinator_skip_lost_tails(struct backup_coordinator *c);
 
 /* ---- survey.c ---- */
 
-/* Checks the reports for signs that this cluster is a copy, and then continues or ends the round. */
+/* Enters ROUND_SURVEYING. */
 void coordinator_survey(struct backup_coordinator *c);
 
 /* ---- coordinator_cut.c ---- */
@@ -194,22 +237,24 @@ void coordinator_note_stale_groups(struct backup_coordinator *c, const char *cau
 /* Raises `round.meta.history` to the settings, and to the window of `newest`. Returns true if it has changed.
  */
 bool coordinator_extend_history(struct backup_coordinator *c, const Flotilla__Archive__Header *newest);
-/* Writes a cut without any group. The first one claims the prefix before any data is uploaded. */
+/* Enters ROUND_WRITING_SECTIONS with a cut that has no group. The first such cut reserves the prefix before
+ * any data is uploaded. */
 void coordinator_start_over(struct backup_coordinator *c, const Flotilla__Archive__Header *previous);
-/* Writes a cut that changes nothing, and so needs no partition's leader. It is not final, so it ends a
- * demotion. If it is full, the later cuts need no earlier one. */
+/* Enters ROUND_ANNOUNCING with a cut that changes nothing, and so needs no partition's leader. The cut is not
+ * final, so it ends a demotion. A full one passes through ROUND_WRITING_SECTIONS, and the later cuts then
+ * need no earlier one. */
 void coordinator_repeat_cut(struct backup_coordinator *c, bool is_full);
-/* Writes the cut of `round.plan` if it has news, and ends the round. */
+/* Enters the same states with the cut of `round.plan`, or completes the round if that cut has no news. */
 void coordinator_finish_cut(struct backup_coordinator *c);
 
 /* ---- coordinator_location.c ---- */
 
-/* Returns true, and ends the round, if the Location has to include this node's URL or key first. */
+/* May enter ROUND_RECORDING, to add this node's URL or key to the Location. */
 bool coordinator_extend_location(struct backup_coordinator *c);
-/* Returns true, and ends the round, if the Location is removed. The catalog must be a current restore point,
- * unless the operator has given up the archive. A running copy may be writing remote objects. */
+/* May enter ROUND_RECORDING, to remove the Location. The catalog must be a current restore point, unless the
+ * operator has given up the archive. A running copy may be writing remote objects. */
 bool coordinator_remove_location(struct backup_coordinator *c);
-/* Returns true, and ends the round, if the Location loses its inherited archives or its old keys. The catalog
+/* May enter ROUND_RECORDING, to remove the inherited archives or the old keys from the Location. The catalog
  * must be a current restore point. */
 bool coordinator_reduce_location(struct backup_coordinator *c);
 bool coordinator_has_own_location(const struct backup_coordinator *c);

@@ -4,6 +4,7 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/backup/scrubber.h"
 #include "node/archive/remote/sweep.h"
+#include "node/base/assert.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
@@ -168,6 +169,7 @@ static void complete_round(struct backup_coordinator *c)
             catalog_number(&c->catalog));
     if (c->backup->probe.confirmed != NULL)
         c->backup->probe.confirmed(c->backup->probe.data, c->round.id, c->catalog.header->id);
+
     c->confirmed_ms = c->round.time_ms;
     c->confirmed_round = c->round.id;
     c->confirmed_cut_id = c->catalog.header->id;
@@ -220,9 +222,12 @@ static void on_cut_announced(struct backup_coordinator *c)
             c->announcements_after = c->round.announced_after;
         c->announcements_end = c->round.announced_after + 1;
     }
-    bucket_create(options(c)->bucket, &c->request, archive_cut_name(catalog_number(&c->catalog), name),
-                  c->round.content, on_cut_written);
+
+    struct slice content = c->round.content;
     c->round.content = slice_none();
+    sm_move(&c->machine, ROUND_WRITING_CUT);
+    bucket_create(options(c)->bucket, &c->request, archive_cut_name(catalog_number(&c->catalog), name),
+                  content, on_cut_written);
 }
 
 /* The announcement follows the uploads, so a copy of the disks that knows the cut also has all its entries.
@@ -232,8 +237,8 @@ static void announce_cut(struct backup_coordinator *c, struct slice content)
     const Flotilla__Archive__Header *h = c->catalog.header;
     c->round.content = content;
     c->round.announced_after = applied_metadata_index(c);
-    cluster_announce_cut(options(c)->cluster, coordinator_begin_change(c, on_cut_announced), h->id,
-                         h->previous_id, coordinator_on_changed);
+    cluster_announce_cut(options(c)->cluster, coordinator_begin_change(c, ROUND_ANNOUNCING, on_cut_announced),
+                         h->id, h->previous_id, coordinator_on_changed);
 }
 
 static void on_sections_written(struct section_writer *w, int status, struct slice content)
@@ -247,6 +252,9 @@ static void on_sections_written(struct section_writer *w, int status, struct sli
 
 static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut, bool is_full)
 {
+    /* With another owner or id, the cluster would take its own cut for a foreign one. */
+    ASSERT(cut->header->owner == c->round.meta.owner && cut->header->id == c->round.id);
+
     struct slice content = is_full ? slice_none() : archive_pack(&cut->base);
     if (catalog_apply(&c->catalog, cut) != 0) {
         slice_unref(&content);
@@ -262,6 +270,7 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
     h->full_cut_ms = h->time_ms;
     c->writer =
         (struct section_writer){c->env, options(c)->bucket, &c->catalog, h, .cb = on_sections_written};
+    sm_move(&c->machine, ROUND_WRITING_SECTIONS);
     section_writer_start(&c->writer);
 }
 
@@ -278,7 +287,7 @@ static Flotilla__Archive__Header next_header(struct backup_coordinator *c,
     h.number++;
     h.previous_id = h.id;
     h.id = c->round.id;
-    h.time_ms = c->round.time_ms > h.time_ms ? c->round.time_ms : h.time_ms;
+    h.time_ms = max_i64(c->round.time_ms, h.time_ms);
     h.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE;
     h.stale_groups = 0;
     h.n_stale_group_ids = 0;
@@ -341,11 +350,13 @@ static bool is_final(const struct backup_coordinator *c)
 static void make_restore_point(const struct backup_coordinator *c, Flotilla__Archive__Header *h,
                                Flotilla__Archive__Gap *gaps[GAPS_MAX], Flotilla__Archive__Gap *gap)
 {
+    ASSERT(h->stale_groups == 0 && h->n_regressed_group_ids == 0);
+
     size_t count = 0;
     for (size_t i = h->n_gaps >= GAPS_MAX ? h->n_gaps - GAPS_MAX + 1 : 0; i < h->n_gaps; i++)
         gaps[count++] = h->gaps[i];
     flotilla__archive__gap__init(gap);
-    gap->from_ms = c->confirmed_ms > h->restore_point_ms ? c->confirmed_ms : h->restore_point_ms;
+    gap->from_ms = max_i64(c->confirmed_ms, h->restore_point_ms);
     gap->to_ms = h->time_ms;
     if (h->restore_point_ms != 0 && gap->to_ms - gap->from_ms > (int64_t)backup_lag_limit_ms(c->backup))
         gaps[count++] = gap;

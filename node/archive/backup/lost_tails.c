@@ -122,7 +122,7 @@ bool coordinator_skip_lost_tails(struct backup_coordinator *c)
         Flotilla__Loss loss = loss_describe(options(c)->cluster, 0, end_offset);
         loss.raft_group_ids = ids;
         loss.n_raft_group_ids = due;
-        cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
+        cluster_submit(options(c)->cluster, coordinator_begin_change(c, ROUND_RECORDING, on_skipped),
                        METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss), coordinator_on_changed);
     }
     free(ids);

@@ -83,6 +83,12 @@ void coordinator_put_claim(struct backup_coordinator *c, bucket_cb cb)
     bucket_put(options(c)->bucket, &c->request, ARCHIVE_CLAIM, claim_content(), cb);
 }
 
+static void claim_archive(struct backup_coordinator *c)
+{
+    sm_move(&c->machine, ROUND_CHANGING_CLAIM);
+    coordinator_put_claim(c, on_claim_written);
+}
+
 /* The next renewal makes up for a failure. */
 static void on_former_claim_renewed(struct bucket_req *req, int status)
 {
@@ -132,6 +138,8 @@ void coordinator_release_claim(struct backup_coordinator *c)
     const char *name = c->history.has_former_claim ? ARCHIVE_FORMER_CLAIM : ARCHIVE_CLAIM;
     c->history.is_claimed &= c->history.has_former_claim; /* It is then deleted next. */
     c->history.has_former_claim = false;
+
+    sm_move(&c->machine, ROUND_CHANGING_CLAIM);
     bucket_delete(options(c)->bucket, &c->request, name, on_claim_deleted);
 }
 
@@ -166,7 +174,7 @@ static void skip_offsets(struct backup_coordinator *c)
 {
     int64_t known_ms = c->catalog.header != NULL ? c->catalog.header->time_ms : 0;
     Flotilla__Loss loss = loss_describe(options(c)->cluster, known_ms, highest_offset(c));
-    cluster_submit(options(c)->cluster, coordinator_begin_change(c, on_skipped),
+    cluster_submit(options(c)->cluster, coordinator_begin_change(c, ROUND_RECORDING, on_skipped),
                    METADATA_COMMAND(RECORD_LOSS, .record_loss = &loss), coordinator_on_changed);
 }
 
@@ -181,7 +189,7 @@ static void report_rollback(struct backup_coordinator *c)
         loss.effects |= LOSS_HAS_FORKED;
     loss.node_id = cluster_self(options(c)->cluster);
     loss.time_ms = cluster_time_ms(options(c)->cluster);
-    cluster_submit(options(c)->cluster, coordinator_begin_change(c, skip_offsets),
+    cluster_submit(options(c)->cluster, coordinator_begin_change(c, ROUND_RECORDING, skip_offsets),
                    METADATA_COMMAND(REPORT_LOSS, .report_loss = &loss), coordinator_on_changed);
 }
 
@@ -249,7 +257,7 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
         o->must_skip = o->is_with_copy && !has_owned_since_start;
         coordinator_store_meta(c);
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
-        coordinator_put_claim(c, on_claim_written);
+        claim_archive(c);
     } else if (!coordinator_count_rollback(c)) {
         coordinator_fail_round(c, "");
     }
@@ -270,7 +278,7 @@ bool coordinator_check_owner(struct backup_coordinator *c, const Flotilla__Archi
         coordinator_change_role(c, ROLE_SUPERSEDED);
     } else if (has_same_owner && may_take_over(c, h) && !c->history.is_claimed) {
         /* The claim protects the displaced cluster, which may be stopped. */
-        coordinator_put_claim(c, on_claim_written);
+        claim_archive(c);
     } else if (has_same_owner && is_own(c, h)) {
         c->listed_cut = c->round.damaged_cut == 0 ? h->number : 0;
         c->is_claimed = c->history.is_claimed || c->history.has_former_claim;

@@ -1,5 +1,6 @@
 /* A group's part of a cut has up to three ranges: its snapshot, its new entries, and entries to rewrite. */
 #include "node/archive/backup/plan.h"
+#include "node/base/assert.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -102,6 +103,8 @@ void cut_plan_add_group(struct cut_plan *p, uint64_t raft_group_id)
 void cut_plan_set_voters(struct cut_plan *p, const struct partition_meta *partition)
 {
     struct planned_group *g = id_map_find(&p->groups_by_id, partition->raft_group_id);
+    ASSERT(g != NULL);
+
     g->voters = partition_voters(partition);
     g->members_index = partition->members_index;
 }
@@ -189,8 +192,10 @@ uint32_t cut_plan_leader(const struct cut_plan *p, uint64_t raft_group_id)
 uint64_t cut_plan_any_stale_group(const struct cut_plan *p)
 {
     const struct planned_group *g = p->groups;
-    while (g->is_current)
+    while (g != NULL && g->is_current)
         g = g->next;
+
+    ASSERT(g != NULL);
     return g->id;
 }
 
@@ -222,6 +227,9 @@ void cut_plan_omit_announcements(struct cut_plan *p, uint64_t after, uint64_t en
 static void want(struct cut_plan *p, struct planned_group *g, enum task_kind kind)
 {
     Flotilla__Archive__Upload *upload = &find_node(p, g->leader)->upload;
+    /* The array has space for each kind of task of each image that the leader has reported. */
+    ASSERT(g->image != NULL && !g->tasks[kind].is_wanted);
+
     g->tasks[kind].is_wanted = true;
     g->tasks[kind].range.group_id = g->id;
     upload->ranges[upload->n_ranges++] = &g->tasks[kind].range;
@@ -430,6 +438,8 @@ struct cut_plan_result cut_plan_finish(struct cut_plan *p)
     struct cut_plan_result result = {.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__CONSISTENT};
     Flotilla__Archive__Cut *cut = &p->cut;
     bool is_incomplete = false;
+    ASSERT(cut->groups == NULL); /* The result of an earlier call would be overwritten. */
+
     result.stale_group_ids = p->stale_group_ids =
         memory_alloc((p->groups_by_id.count + 1) * sizeof *p->stale_group_ids);
     result.regressed_group_ids = p->regressed_group_ids =

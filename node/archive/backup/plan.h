@@ -51,7 +51,7 @@ struct cut_plan_result {
     uint32_t stale_groups;
     uint64_t *stale_group_ids; /* In ascending order, and valid as long as `cut`. */
     size_t regressed_groups;
-    uint64_t *regressed_group_ids; /* Likewise; those of them of which an earlier cut may have more. */
+    uint64_t *regressed_group_ids; /* The stale groups of which an earlier cut may have more, in order. */
     uint64_t appended_bytes;
 };
 struct cut_plan_result cut_plan_finish(struct cut_plan *p);

@@ -14,9 +14,9 @@ enum {
     STEP_CUTS = ARCHIVE_OWN_CUTS / 2, /* Some of the announced cuts may never have been written. */
     SEARCHED_CUTS_MAX = 1024 * STEP_CUTS,
 };
-#define PLAUSIBLE_RECORDS                                                                                    \
-    (INT64_C(1) << 32) /* A log that has grown by more has probably skipped offsets.                         \
-                        */
+
+/* A log that has grown by more has probably skipped offsets. */
+#define PLAUSIBLE_RECORDS (INT64_C(1) << 32)
 
 static const Flotilla__KnownLoss *find_uncounted(const struct backup_coordinator *c)
 {
@@ -69,7 +69,7 @@ static void on_common_cut(struct history_req *req, int status)
 
     Flotilla__KnownLoss report = *loss;
     report.end_index = (uint64_t)records + 1;
-    cluster_submit(options(c)->cluster, coordinator_begin_change(c, finish),
+    cluster_submit(options(c)->cluster, coordinator_begin_change(c, ROUND_RECORDING, finish),
                    METADATA_COMMAND(REPORT_LOSS, .report_loss = &report), coordinator_on_changed);
 }
 
@@ -121,6 +121,7 @@ bool coordinator_count_rollback(struct backup_coordinator *c)
     c->rollback.loss_id = loss->id;
     c->rollback.low_cut = 0;
     c->rollback.foreign_cut = catalog_number(&c->catalog);
+    sm_move(&c->machine, ROUND_COUNTING);
     load_next(c);
     return true;
 }

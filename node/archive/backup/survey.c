@@ -37,7 +37,7 @@ static uint64_t archived_place(const Flotilla__Archive__Header *h, uint32_t node
     return 0;
 }
 
-static void compare_places(struct cut_attempt *r, const Flotilla__Archive__Header *newest)
+static void compare_places(struct backup_round *r, const Flotilla__Archive__Header *newest)
 {
     unsigned known = 0, unchanged = 0;
     for (const struct cut_participant *p = r->participants; p < r->participants + r->count; p++) {
@@ -58,7 +58,7 @@ static void compare_places(struct cut_attempt *r, const Flotilla__Archive__Heade
 
 static void proceed(struct backup_coordinator *c)
 {
-    c->has_surveyed = !c->round.has_unjudged_upload;
+    c->has_surveyed = !c->round.has_leaderless_upload;
     coordinator_start_uploads(c);
 }
 
@@ -81,7 +81,7 @@ static void conclude(struct backup_coordinator *c, bool has_foreign_upload)
     if (has_foreign_upload && c->round.has_moved) {
         c->anchor_cut = c->listed_cut = 0;
         coordinator_yield(c, c->catalog.header);
-    } else if (c->round.has_unjudged_upload && c->round.has_moved && c->failed_rounds < ELECTION_ROUNDS) {
+    } else if (c->round.has_leaderless_upload && c->round.has_moved && c->failed_rounds < ELECTION_ROUNDS) {
         coordinator_fail_round(c, "a partition with remote storage has no leader");
     } else if ((has_foreign_upload || c->round.has_moved) && !c->history.is_claimed) {
         coordinator_put_claim(c, on_claimed);
@@ -98,7 +98,7 @@ static bool is_foreign(struct backup_coordinator *c, const struct catalog_group 
                        struct remote_object object)
 {
     const Flotilla__Archive__Image *image = id_map_find(&c->round.images, g->id);
-    c->round.has_unjudged_upload |= image == NULL;
+    c->round.has_leaderless_upload |= image == NULL;
     if (image == NULL || object.term < g->leader_term || object.term >= image->term)
         return false;
     return object.sequence > image->remote_sequence + 1 && (image->n_voters > 1 || c->round.has_moved);
@@ -131,7 +131,7 @@ static void on_listed(struct bucket_req *req, int status)
         conclude(c, has_foreign_upload);
 }
 
-static void index_images(struct cut_attempt *r)
+static void index_images(struct backup_round *r)
 {
     for (const struct cut_participant *p = r->participants; p < r->participants + r->count; p++)
         for (size_t i = 0; report_of(p) != NULL && i < report_of(p)->n_images; i++) {
@@ -151,6 +151,8 @@ static bool is_inherited(const Flotilla__Archive__Header *h)
 /* Without remote storage, the original has all its records on its disks. */
 void coordinator_survey(struct backup_coordinator *c)
 {
+    sm_move(&c->machine, ROUND_SURVEYING);
+
     bool has_location = coordinator_has_own_location(c);
     if (has_location)
         compare_places(&c->round, c->catalog.header);

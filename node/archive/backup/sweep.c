@@ -5,6 +5,7 @@
  * refer to is therefore never needed again, whether it was replaced or its upload was abandoned. The sweep
  * keeps no state, and is safe on a deposed controller. */
 #include "node/archive/backup/internal.h"
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -43,6 +44,9 @@ static void on_deleted(struct bucket_req *req, int status);
 
 static void list_folder(struct sweeper *s, const char *folder, const char *after)
 {
+    /* The marks must be complete before anything is deleted. */
+    ASSERT(s->is_running && s->boundary != 0 && !history_is_pending(&s->history));
+
     s->folder = folder;
     bucket_list(s->backup->options.bucket, &s->request, folder, after, on_listed);
 }
@@ -104,9 +108,12 @@ static void mark(struct sweeper *s, const Flotilla__Archive__Extent *e)
 
 static void note_oldest(struct sweeper *s, const Flotilla__Archive__Header *h)
 {
-    s->oldest_ms = h->first_restore_point_ms == 0  ? 0
-                   : h->restore_point == h->number ? h->restore_point_ms
-                                                   : h->time_ms;
+    if (h->first_restore_point_ms == 0)
+        s->oldest_ms = 0;
+    else if (h->restore_point == h->number)
+        s->oldest_ms = h->restore_point_ms;
+    else
+        s->oldest_ms = h->time_ms;
 }
 
 static void on_boundary(struct history_req *req, int status)
@@ -183,6 +190,9 @@ static void on_window_start(struct history_req *req, int status)
 
 void sweeper_start(struct sweeper *s, int64_t window_start_ms, uint64_t own_cut, bool allows_stale)
 {
+    /* The caller has proved with `own_cut` that the archive belongs to this cluster. */
+    ASSERT(!s->is_running && own_cut != 0);
+
     s->is_running = true;
     history_load(&s->history, s->backup->options.bucket,
                  (struct history_query){.target = HISTORY_RESTORE_POINT,

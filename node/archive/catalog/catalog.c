@@ -1,5 +1,6 @@
 /* Applies and encodes cuts. */
 #include "node/archive/catalog/catalog.h"
+#include "node/base/assert.h"
 #include "node/consensus/recovery/catchup.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -171,6 +172,8 @@ bool catalog_add_section(struct catalog *sections, const Flotilla__Archive__Cut 
 
 static void move_groups(struct catalog *empty, struct catalog *from)
 {
+    ASSERT(list_empty(&empty->groups));
+
     while (!list_empty(&from->groups)) {
         struct list *node = list_first(&from->groups);
         list_remove(node);
@@ -269,6 +272,8 @@ static void describe_group(struct catalog_group *g, size_t from, size_t to, Flot
 struct slice catalog_pack_part(const struct catalog *c, const Flotilla__Archive__Header *header,
                                struct catalog_cursor *at, size_t limit)
 {
+    ASSERT(!at->is_done && limit > 0);
+
     Flotilla__Archive__Header full = *header;
     Flotilla__Archive__Cut cut = FLOTILLA__ARCHIVE__CUT__INIT;
     Flotilla__Archive__Group *groups = memory_alloc((c->groups_by_id.count + 1) * sizeof *groups);

@@ -1,4 +1,5 @@
 #include "node/archive/catalog/fetch.h"
+#include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
@@ -17,6 +18,10 @@ struct fetch *fetch_create(struct env *env, void *data)
 
 void fetch_add(struct fetch *f, const Flotilla__Archive__Extent *extent, const void *data)
 {
+    ASSERT(f->cb == NULL);
+    ASSERT(f->count == 0 || (extent->object_id == f->extents[0].extent.object_id &&
+                             extent->object_cut == f->extents[0].extent.object_cut));
+
     if ((f->count & (f->count + 1)) == 0)
         f->extents = memory_realloc(f->extents, (2 * f->count + 1) * sizeof *f->extents);
     f->extents[f->count++] = (struct fetched_extent){.extent = *extent, .data = data};
@@ -107,6 +112,8 @@ static void on_read(struct bucket_req *req, int status)
 void fetch_start(struct fetch *f, struct bucket *b, void (*cb)(struct fetch *f))
 {
     char name[BUCKET_NAME_SIZE];
+    ASSERT(f->count > 0 && f->cb == NULL);
+
     f->cb = cb;
     bucket_get(b, &f->req, archive_object_name(&f->extents[0].extent, name), f->position,
                f->end - f->position, on_read);

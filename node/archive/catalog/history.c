@@ -2,6 +2,7 @@
  */
 #include "node/archive/catalog/history.h"
 #include "node/archive/catalog/timeline.h"
+#include "node/base/assert.h"
 #include "node/bucket/envelope.h"
 #include "node/env/thresholds.h"
 #include "proto/error.h"
@@ -67,6 +68,10 @@ static void finish(struct history_search *s, int status)
 {
     struct history_req *req = s->req;
     void (*cb)(struct history_req * req, int status) = s->cb;
+    /* Callers take the catalog for that of the cut that was found. */
+    ASSERT(status != 0 || req->found != NULL);
+    ASSERT(status != 0 || s->catalog == NULL || s->catalog->header->id == req->found->id);
+
     destroy(s);
     cb(req, status);
 }
@@ -278,15 +283,20 @@ static void on_target_read(struct bucket_req *req, int status)
 
 /* ---- choosing the cut ---- */
 
+static const char *explain_no_restore_point(const struct history_search *s)
+{
+    if (s->query.at_ms != INT64_MAX)
+        return "the archive has no restore point at or before that time";
+    if (s->req->newest->stale != NULL && !s->query.allows_stale)
+        return "the archive has no restore point, but only a state in which some partitions are older "
+               "than the rest; take it with --allow-stale";
+    return "the archive has no restore point yet";
+}
+
 static void choose(struct history_search *s, uint64_t number)
 {
     if (number == 0 || number < s->req->oldest_cut) {
-        fail(s, ERR_NOT_FOUND,
-             s->query.at_ms != INT64_MAX ? "the archive has no restore point at or before that time"
-             : s->req->newest->stale != NULL && !s->query.allows_stale
-                 ? "the archive has no restore point, but only a state in which some partitions are older "
-                   "than the rest; take it with --allow-stale"
-                 : "the archive has no restore point yet");
+        fail(s, ERR_NOT_FOUND, explain_no_restore_point(s));
     } else if (s->target != NULL && s->target->header->number == number) {
         load_target(s);
     } else if (s->catalog != NULL && catalog_number(s->catalog) == number && !s->lists_all) {

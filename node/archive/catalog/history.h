@@ -63,4 +63,9 @@ bool history_has_cuts(const struct history_req *req, uint64_t first, uint64_t la
 /* Cancels the request if it is pending, and frees the results. The request may be used again. */
 void history_close(struct history_req *req);
 
+static inline bool history_is_pending(const struct history_req *req)
+{
+    return req->search != NULL;
+}
+
 #endif

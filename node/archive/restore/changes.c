@@ -3,6 +3,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
+#include "node/base/assert.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/loss.h"
@@ -137,6 +138,37 @@ static void on_stored(struct cluster_op *op)
         finish(c, op->status, "%s", op->status != 0 ? op->error->message : "");
 }
 
+#define TO(phase) SM_BIT(RESTORE_##phase)
+
+/* The phases that a change may store after each phase. A phase repeats if only the job's options, its branch
+ * or its left-out partitions change. Only the switch itself leads to RESTORE_DONE. */
+static const uint32_t next_phases[] = {
+    [RESTORE_NONE] = TO(FOLLOWING) | TO(FILLING) | TO(NONE),
+    [RESTORE_FOLLOWING] = TO(FOLLOWING) | TO(CLAIMING) | TO(FILLING) | TO(NONE),
+    [RESTORE_CLAIMING] = TO(CLAIMING) | TO(FOLLOWING) | TO(FILLING) | TO(NONE),
+    [RESTORE_FILLING] = TO(FILLING) | TO(SWITCHING) | TO(FAILED) | TO(NONE),
+    [RESTORE_SWITCHING] = 0,
+    [RESTORE_DONE] = TO(FOLLOWING) | TO(FILLING) | TO(NONE),
+    [RESTORE_FAILED] = TO(FOLLOWING) | TO(FILLING) | TO(NONE),
+};
+
+/* Checks a step where it is planned, and not where it is applied, so that a fault stops only one node.
+ * `next` is NULL if the job ends. */
+static void check_step(struct restore *r, const cluster_job *next)
+{
+    const cluster_job *job = restore_job(r)->cluster;
+    enum restore_phase from = job_phase(job), to = job_phase(next);
+    if (from > RESTORE_FAILED)
+        return; /* Another version has stored the phase. */
+
+    ASSERT((next_phases[from] & SM_BIT(to)) != 0);
+    if (to == RESTORE_FOLLOWING || to == RESTORE_CLAIMING)
+        ASSERT(next->is_standby);
+    /* The nodes switch only to the cut that they have sealed. */
+    if (to == RESTORE_SWITCHING)
+        ASSERT(next->id == job->id && next->cut_id == job->cut_id && next->sealed_version != 0);
+}
+
 /* `version` is that of cluster_set_archive_at. */
 static void store(struct restore_change *c, struct archive_meta wanted, const Flotilla__Restore__Job *job,
                   uint64_t version)
@@ -150,6 +182,8 @@ static void store(struct restore_change *c, struct archive_meta wanted, const Fl
 
 static void store_step(struct restore_change *c, cluster_job next, uint64_t version)
 {
+    check_step(c->restore, &next);
+
     Flotilla__Restore__Job job = FLOTILLA__RESTORE__JOB__INIT;
     struct archive_meta wanted = *current_meta(c);
     wanted.role = next.is_standby ? ROLE_STANDBY : ROLE_RESTORING;
@@ -161,6 +195,8 @@ static void store_step(struct restore_change *c, cluster_job next, uint64_t vers
 
 static void store_role(struct restore_change *c, enum cluster_role role)
 {
+    check_step(c->restore, NULL);
+
     Flotilla__Restore__Job job = FLOTILLA__RESTORE__JOB__INIT;
     struct archive_meta wanted = *current_meta(c);
     wanted.role = role;
@@ -348,10 +384,10 @@ static void choose_owner(const struct restore_change *c, cluster_job *job)
 {
     const struct restore_options *o = &c->restore->options;
     const struct archive_meta *host = current_meta(c);
-    int64_t now_ms = cluster_time_ms(o->cluster);
+
     bool continues = job->is_standby && (o->config->url[0] == '\0' || strcmp(o->config->url, job->url) == 0);
     job->owner = continues ? 0 : host->owner;
-    job->restarted_ms = continues ? 0 : now_ms > host->restarted_ms ? now_ms : host->restarted_ms + 1;
+    job->restarted_ms = continues ? 0 : max_i64(cluster_time_ms(o->cluster), host->restarted_ms + 1);
     while (job->owner == 0)
         env_random_bytes(o->env, &job->owner, sizeof job->owner);
 }
@@ -421,8 +457,8 @@ static bool repeats(const struct restore_change *c, const cluster_job *job)
 /* A standby may turn into the restore of a given time, which is its way out if an object never arrives. */
 static bool may_replace(const struct restore_change *c, const cluster_job *job)
 {
-    if (job_phase(job) == RESTORE_FAILED ||
-        (!job->is_standby && adds_skipping(c, job) && strcmp(job->url, c->url) == 0))
+    if (job_phase(job) == RESTORE_FAILED || (!job->is_standby && c->asked.action == RESTORE_START &&
+                                             adds_skipping(c, job) && strcmp(job->url, c->url) == 0))
         return true;
     return job->is_standby && c->asked.action == RESTORE_START && c->asked.at_ms != INT64_MAX &&
            strcmp(job->url, c->url) == 0 && job_phase(job) != RESTORE_SWITCHING;
@@ -569,7 +605,9 @@ static void plan_demotion(struct restore_change *c)
     enum cluster_role role = current_meta(c)->role;
     bool has_archive = c->restore->options.config->url[0] != '\0';
     bool demotes = c->asked.action == STANDBY_DEMOTE;
-    enum cluster_role wanted = demotes ? ROLE_DEMOTED : has_archive ? ROLE_RESUMING : ROLE_PRIMARY;
+    enum cluster_role resumed = has_archive ? ROLE_RESUMING : ROLE_PRIMARY;
+    enum cluster_role wanted = demotes ? ROLE_DEMOTED : resumed;
+
     if (role == wanted || (!demotes && role == ROLE_PRIMARY))
         succeed(c);
     else if (role == ROLE_SUPERSEDED)

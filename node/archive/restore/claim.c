@@ -2,6 +2,7 @@
  * new controller reaches the same conclusion as the one that wrote it. */
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
+#include "node/base/assert.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/loss.h"
@@ -82,6 +83,9 @@ static void on_sections_written(struct section_writer *w, int status, struct sli
 static Flotilla__Archive__Header *promotion_header(const struct claim *c, uint64_t id)
 {
     const struct cluster *cluster = c->restore->options.cluster;
+    /* A promotion supersedes only the primary that the standby has followed. */
+    ASSERT(c->newest->owner == c->job->former_owner);
+
     Flotilla__Archive__Header *plain =
         catalog_promotion(c->catalog, c->newest, c->job->owner, id, cluster_time_ms(cluster));
 

@@ -100,9 +100,13 @@ void enrollment_review(struct enrollment *e)
 
 void enrollment_describe(const struct enrollment *e, struct restore_status *s)
 {
-    s->registration = e->is_confirmed                                ? REGISTRATION_CONFIRMED
-                      : e->job_id != 0 && now_ms(e) >= e->overdue_ms ? REGISTRATION_UNCONFIRMED
-                                                                     : REGISTRATION_PENDING;
+    if (e->is_confirmed)
+        s->registration = REGISTRATION_CONFIRMED;
+    else if (e->job_id != 0 && now_ms(e) >= e->overdue_ms)
+        s->registration = REGISTRATION_UNCONFIRMED;
+    else
+        s->registration = REGISTRATION_PENDING;
+
     if (should_start(e) && e->restore->start_failure[0] != '\0')
         snprintf(s->obstacle, sizeof s->obstacle, "the standby cannot start yet: %.700s",
                  e->restore->start_failure);

@@ -706,11 +706,13 @@ void filler_seal_snapshot(struct filler *f, const struct fill_target *target, co
 
 void filler_skip_damage(struct filler *f)
 {
+    ASSERT(f->cb != NULL && f->step == step_list);
     f->skips_damage = true;
 }
 
 void filler_protect(struct filler *f, bool (*may_erase)(void *data, uint64_t raft_group_id))
 {
+    ASSERT(f->cb != NULL && f->step == step_list); /* No log has been erased yet. */
     f->may_erase = may_erase;
 }
 

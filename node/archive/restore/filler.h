@@ -31,7 +31,7 @@ struct fill_target {
     const struct catalog_group *group; /* Must be whole. The local log has its id. */
     uint64_t segment_bytes;
     struct node_set voters; /* Only for filler_seal. */
-    uint64_t term_distance; /* Likewise. It is added to the seal's term after a loss. */
+    uint64_t term_distance; /* Only for filler_seal, which adds it to the seal's term after a loss. */
     bool is_left_out; /* Nothing is downloaded. The replica has only the remote records, and the same end. */
 };
 

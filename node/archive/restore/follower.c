@@ -1,14 +1,21 @@
-/* Brings <data>/restore to the state that the job asks for. Each *pass* takes these steps, and a failed one
- * is repeated from the start:
+/* Brings <data>/restore to the state that the job asks for. Each *pass* takes one of these paths, and a
+ * failed one returns to IDLE and is repeated from the start:
  *
- *   unseal -> load the catalog -> load the archived metadata -> fill -> seal -> record the seal
+ *   restore     IDLE -> LOADING_CATALOG -> [LOADING_METADATA] -> FILLING -> SEALING -> RECORDING_SEAL -> IDLE
+ *   standby     IDLE -> LOADING_CATALOG -> [LOADING_METADATA] -> FILLING -> IDLE
+ *   promotion   IDLE -> LOADING_CATALOG -> CLAIMING -> IDLE, on the controller; then the path of a restore
  *
- * A standby's pass ends after the fill. A seal holds for one version of the host's metadata. The switch is
+ * Before a pass touches any log, PREPARING records that the directory is not sealed. When the job is replaced
+ * or the node stops, RELEASING interrupts the pass.
+ *
+ * A seal holds for one version of the host's metadata. The switch is
  * conditional on that version, so a node that sees a later one knows that it may unseal. */
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/reader.h"
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
+#include "node/base/assert.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/upgrade/automatic.h"
@@ -29,14 +36,44 @@ enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 5000, POLLS_PER_INTERVAL = 4, POLL_MAX
 
 enum { REPORTED_GROUPS_MAX = 256, NAMES_SIZE = 320 }; /* They must fit a report. */
 
+enum {
+    IDLE,             /* follower_review begins the next pass when it is due. */
+    PREPARING,        /* A worker creates, unseals or deletes the directory. */
+    LOADING_CATALOG,  /* The cut that the job needs is being read. */
+    LOADING_METADATA, /* The archived metadata of that cut is being replayed. */
+    FILLING,          /* The logs are being downloaded. */
+    SEALING,          /* The logs, and then the metadata, are being turned into replicas. */
+    RECORDING_SEAL,   /* A worker records that the directory is sealed. */
+    CLAIMING,         /* The controller writes the cut that takes over the archive. */
+    RELEASING,        /* The logs and the journal are being closed. */
+};
+
+#define IN_PASS                                                                                              \
+    (SM_BIT(LOADING_CATALOG) | SM_BIT(LOADING_METADATA) | SM_BIT(FILLING) | SM_BIT(SEALING) |                \
+     SM_BIT(RECORDING_SEAL) | SM_BIT(CLAIMING))
+#define UNINTERRUPTIBLE (SM_BIT(PREPARING) | SM_BIT(RECORDING_SEAL) | SM_BIT(RELEASING))
+#define ANY_END         (SM_BIT(IDLE) | SM_BIT(RELEASING))
+
+static const struct sm_state states[] = {
+    [IDLE] = {"idle", SM_BIT(PREPARING) | SM_BIT(LOADING_CATALOG) | SM_BIT(RELEASING)},
+    [PREPARING] = {"preparing", ANY_END},
+    [LOADING_CATALOG] = {"loading catalog",
+                         SM_BIT(LOADING_METADATA) | SM_BIT(FILLING) | SM_BIT(CLAIMING) | ANY_END},
+    [LOADING_METADATA] = {"loading metadata", SM_BIT(FILLING) | ANY_END},
+    [FILLING] = {"filling", SM_BIT(SEALING) | ANY_END},
+    [SEALING] = {"sealing", SM_BIT(RECORDING_SEAL) | ANY_END},
+    [RECORDING_SEAL] = {"recording seal", ANY_END},
+    [CLAIMING] = {"claiming", ANY_END},
+    [RELEASING] = {"releasing", SM_BIT(IDLE)},
+};
+
 struct archive_follower {
     struct restore *restore;
     struct env *env;
     struct staging_state staging; /* As on disk. */
-    bool is_staging_unsure;
+    bool is_staging_unsure;       /* The last change of `staging` has failed. */
+    struct state_machine machine;
     cluster_job *job; /* A copy for the current or last pass, or NULL. */
-    bool is_running;  /* A pass is in progress. */
-    bool is_blocked;  /* A step that cannot be canceled is in progress. */
     uint64_t next_pass_ms;
     unsigned failures; /* Since the last successful pass. */
 
@@ -83,6 +120,30 @@ static bool seals(const struct archive_follower *f)
     return job_phase(f->job) == RESTORE_FILLING;
 }
 
+static void check_follower(const struct state_machine *m)
+{
+    const struct archive_follower *f = container_of(m, struct archive_follower, machine);
+
+    ASSERT(!history_is_pending(&f->history));
+    ASSERT((f->filler != NULL) == (f->journal != NULL));
+    if (!sm_is_any(m, IN_PASS))
+        return;
+
+    /* Other nodes may have switched to a sealed directory, so a pass works only in one that is not sealed. */
+    ASSERT(f->job != NULL && f->bucket != NULL && f->filler != NULL);
+    ASSERT(f->staging.step == STAGING_FILLING && f->staging.job.id == f->job->id && !f->is_staging_unsure);
+
+    if (sm_is_any(m, SM_BIT(FILLING) | SM_BIT(SEALING)))
+        ASSERT(f->archived != NULL && f->catalog.header != NULL);
+    /* All nodes seal the same cut. */
+    if (sm_is_any(m, SM_BIT(SEALING) | SM_BIT(RECORDING_SEAL)))
+        ASSERT(seals(f) && f->catalog.header->id == f->job->cut_id);
+    if (sm_is(m, CLAIMING))
+        ASSERT(job_phase(f->job) == RESTORE_CLAIMING && f->history.newest != NULL);
+}
+
+static const struct sm_type follower_type = SM_TYPE("restore pass", states, check_follower);
+
 /* A pass may outlast the step for which it began. */
 static bool is_job_current(const struct archive_follower *f)
 {
@@ -94,7 +155,10 @@ static bool is_job_current(const struct archive_follower *f)
 
 static void end_pass(struct archive_follower *f, uint64_t pause_ms)
 {
-    f->is_running = false;
+    /* A pass that cannot open the bucket or the journal ends before it has left IDLE. */
+    if (!sm_is(&f->machine, IDLE))
+        sm_move(&f->machine, IDLE);
+
     f->next_pass_ms = env_now_ms(f->env) + pause_ms;
     restore_wake(f->restore);
 }
@@ -167,7 +231,9 @@ static void release_next(void *data)
     f->archived = NULL;
     fill_plan_clear(&f->plan);
     f->filled_id = 0;
-    f->is_blocked = f->has_failed_journal = false;
+    f->has_failed_journal = false;
+    sm_move(&f->machine, IDLE);
+
     if (f->closed != NULL)
         destroy(f);
     else
@@ -180,8 +246,8 @@ static void release(struct archive_follower *f)
     history_close(&f->history);
     archived_metadata_stop(&f->load);
     claim_stop(&f->claim);
-    f->is_running = false;
-    f->is_blocked = true;
+
+    sm_move(&f->machine, RELEASING);
     release_next(f);
 }
 
@@ -197,7 +263,7 @@ static void on_staging_changed(struct env_work *work)
 {
     struct archive_follower *f = container_of(work, struct archive_follower, work);
     char message[200];
-    f->is_blocked = false;
+
     if (f->work_status == 0)
         f->staging = f->wanted;
     /* After a failure, the disk may hold either state, so the next pass writes one before it touches a log.
@@ -219,7 +285,7 @@ static void on_staging_changed(struct env_work *work)
 static void set_staging(struct archive_follower *f, enum staging_step step, uint64_t job_id, uint64_t version)
 {
     f->wanted = (struct staging_state){step, {job_id, version}};
-    f->is_blocked = true;
+    sm_move(&f->machine, step == STAGING_SEALED ? RECORDING_SEAL : PREPARING);
     env_work(f->env, &f->work, change_staging, on_staging_changed);
 }
 
@@ -338,7 +404,7 @@ static void note_caught_up(struct archive_follower *f)
     f->report.has_caught_up = true;
     f->report.restore_point_ms = state_ms;
     f->report.is_final = f->history.newest->is_final;
-    f->report.current_ms = current_ms > f->report.current_ms ? current_ms : f->report.current_ms;
+    f->report.current_ms = max_i64(current_ms, f->report.current_ms);
     succeed(f, min_u64(options(f)->config->interval_ms / POLLS_PER_INTERVAL, POLL_MAX_MS));
 }
 
@@ -365,6 +431,7 @@ static void on_filled(void *data, const struct fill_result *result)
                                       f->catalog.header->n_steps_ms)) {
         succeed(f, STEPS_SAVE_POLL_MS);
     } else {
+        sm_move(&f->machine, SEALING);
         filler_seal(f->filler, f->plan.targets, f->plan.count, on_sealed, f);
     }
 }
@@ -384,6 +451,7 @@ static void fill(struct archive_follower *f)
         return;
     }
     f->refusal[0] = '\0';
+    sm_move(&f->machine, FILLING);
     filler_fill(f->filler, f->plan.targets, f->plan.count, on_filled, f);
     if (f->job->is_standby || !f->job->accepts_loss)
         filler_protect(f->filler, may_erase);
@@ -421,6 +489,7 @@ static void load_metadata(struct archive_follower *f)
     }
     metadata_destroy(f->archived);
     f->archived = NULL;
+    sm_move(&f->machine, LOADING_METADATA);
     archived_metadata_load(&f->load, f->env, f->bucket, &f->catalog, on_metadata_loaded);
 }
 
@@ -450,6 +519,7 @@ static void start_claim(struct archive_follower *f)
                               .newest = f->history.newest,
                               .is_contested = history_is_contested(&f->history),
                               .cb = on_claimed};
+    sm_move(&f->machine, CLAIMING);
     claim_start(&f->claim);
 }
 
@@ -576,7 +646,8 @@ static void begin_pass(struct archive_follower *f)
     query.allows_stale = job_phase(f->job) != RESTORE_CLAIMING || !f->job->discards_later;
     if (seals(f))
         query = (struct history_query){.target = HISTORY_CUT, .number = f->job->cut};
-    f->is_running = true;
+
+    sm_move(&f->machine, LOADING_CATALOG);
     f->listed_ms = cluster_time_ms(options(f)->cluster);
     history_load(&f->history, f->bucket, query, &f->catalog, on_catalog_loaded);
 }
@@ -616,20 +687,20 @@ static bool has_work(struct archive_follower *f)
 void follower_review(struct archive_follower *f)
 {
     const cluster_job *job = restore_active_job(f->restore);
-    if (f->is_blocked || !cluster_metadata_loaded(options(f)->cluster) ||
+    if (sm_is_any(&f->machine, UNINTERRUPTIBLE) || !cluster_metadata_loaded(options(f)->cluster) ||
         host_version(f) < f->staging.job.version)
         return;
     bool is_same_job = job != NULL && f->job != NULL && job->id == f->job->id;
     bool is_same_step = is_same_job && job->step == f->job->step;
     /* A promotion lets the pass finish, because closing and opening all logs would delay it. */
     bool is_obsolete = !is_same_job || (!is_same_step && !job->is_standby);
-    if (f->bucket != NULL && (is_obsolete || (f->has_failed_journal && !f->is_running))) {
+    if (f->bucket != NULL && (is_obsolete || (f->has_failed_journal && sm_is(&f->machine, IDLE)))) {
         release(f);
     } else if (job == NULL) {
         f->report.job_id = 0;
         if (f->staging.job.id != 0 && env_now_ms(f->env) >= f->next_pass_ms)
             set_staging(f, STAGING_ABSENT, 0, 0);
-    } else if (!f->is_running) {
+    } else if (sm_is(&f->machine, IDLE)) {
         if (!is_same_step)
             adopt(f, job);
         if (has_work(f))
@@ -647,7 +718,7 @@ node_report follower_report(const struct archive_follower *f)
     report.failure = (char *)(uintptr_t)f->failure;
     if (progress.total_bytes != 0) {
         /* The obstacle is gone once a repeated pass advances. */
-        if (f->is_running && progress.done_bytes > report.done_bytes)
+        if (sm_is_any(&f->machine, IN_PASS) && progress.done_bytes > report.done_bytes)
             report.failure = (char *)(uintptr_t) "";
         report.done_bytes = progress.done_bytes;
         report.total_bytes = progress.total_bytes;
@@ -691,6 +762,7 @@ struct archive_follower *follower_create(struct restore *r)
     f->history.data = f->load.data = f;
     flotilla__restore__report__init(&f->report);
     catalog_init(&f->catalog);
+    sm_init(&f->machine, &follower_type);
     return f;
 }
 
@@ -698,6 +770,6 @@ void follower_close(struct archive_follower *f, void (*closed)(void *data), void
 {
     f->closed = closed;
     f->closed_data = data;
-    if (!f->is_blocked)
+    if (!sm_is_any(&f->machine, UNINTERRUPTIBLE))
         release(f);
 }

@@ -1,5 +1,8 @@
-/* The parts of struct restore. Each node has a follower, which works on the job. The controller's follower
- * also claims the archive in a promotion. */
+/* The parts of struct restore. Three state machines work together:
+ *
+ * - The job is in the metadata, and changes.c moves it through the phases of restore_view.h.
+ * - Each node's follower (follower.c) works on the job. The controller's also claims the archive.
+ * - Each node's struct restore (restore.c) watches the job, until the node switches to the restored data. */
 #ifndef ARCHIVE_RESTORE_INTERNAL_H
 #define ARCHIVE_RESTORE_INTERNAL_H
 
@@ -7,6 +10,7 @@
 #include "node/archive/catalog/sections.h"
 #include "node/archive/restore/filler.h"
 #include "node/archive/restore/restore.h"
+#include "node/base/state_machine.h"
 #include "proto/schema/restore.pb-c.h"
 
 typedef Flotilla__Restore__ClusterJob cluster_job;
@@ -14,6 +18,7 @@ typedef Flotilla__Restore__Report node_report;
 
 struct restore {
     struct restore_options options;
+    struct state_machine machine;
     Flotilla__Restore__Job *job; /* Never NULL. Read it with restore_job. */
     uint64_t revision;           /* That of the struct archive_meta from which `job` comes. */
     struct archive_follower *follower;
@@ -27,7 +32,7 @@ struct restore {
     struct rpc_restore order; /* The switch that this node must make, once it knows of it. */
     uint64_t switch_ms;       /* The env_now_ms before which it does not make that switch. */
     char start_failure[RESTORE_MESSAGE_SIZE];
-    bool is_closing;
+
     struct env_timer timer;
     struct metric metrics[4];
     void (*closed)(void *data);

@@ -183,9 +183,8 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
     report = report != NULL ? report : &none;
     s->done_bytes += report->done_bytes;
     s->total_bytes += report->total_bytes;
-    sum->restore_point_ms =
-        report->restore_point_ms < sum->restore_point_ms ? report->restore_point_ms : sum->restore_point_ms;
-    sum->current_ms = report->current_ms < sum->current_ms ? report->current_ms : sum->current_ms;
+    sum->restore_point_ms = min_i64(report->restore_point_ms, sum->restore_point_ms);
+    sum->current_ms = min_i64(report->current_ms, sum->current_ms);
     sum->is_final &= report->is_final;
     s->is_contested |= report->is_contested;
     if (s->phase != RESTORE_SWITCHING && report->failure[0] != '\0' && report->step == sum->job->step)
@@ -212,7 +211,7 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
         s->stale = follower_staleness(r->follower);
         s->timeline = follower_timeline(r->follower);
         s->stale_groups = s->stale != NULL ? s->stale->count : 0;
-        s->lag_ms = sum.current_ms <= 0 ? -1 : now_ms > sum.current_ms ? now_ms - sum.current_ms : 0;
+        s->lag_ms = sum.current_ms <= 0 ? -1 : max_i64(now_ms - sum.current_ms, 0);
     }
     if (s->lag_ms > (int64_t)limit_ms)
         note_obstacle(s, "the standby does not keep up, or the primary's backup takes no restore points");

@@ -1,6 +1,7 @@
 /* Checks the job periodically. It drives the follower, takes the controller's decisions, and orders the
  * switch. */
 #include "node/archive/restore/internal.h"
+#include "node/base/assert.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "proto/node_id.h"
@@ -11,6 +12,30 @@
 #include <stdlib.h>
 
 enum { ACTIVE_CHECK_MS = 100, IDLE_CHECK_MS = 1000, SWITCH_NOTICE_MS = 300 };
+
+enum {
+    WATCHING, /* The timer checks the job. */
+    ORDERED,  /* The node knows from the job or from a peer that it must switch, and waits for `switch_ms`. */
+    SWITCHING, /* The owner is stopping the node for the switch. */
+    CLOSING,   /* The follower is being closed. */
+};
+
+static const struct sm_state states[] = {
+    [WATCHING] = {"watching", SM_BIT(ORDERED) | SM_BIT(CLOSING)},
+    [ORDERED] = {"ordered", SM_BIT(SWITCHING) | SM_BIT(CLOSING)},
+    [SWITCHING] = {"switching", SM_BIT(CLOSING)},
+    [CLOSING] = {"closing", 0},
+};
+
+static void check_restore(const struct state_machine *m)
+{
+    const struct restore *r = container_of(m, struct restore, machine);
+
+    ASSERT(!sm_is_any(m, SM_BIT(ORDERED) | SM_BIT(SWITCHING)) || r->order.id != 0);
+    ASSERT(!sm_is_any(m, SM_BIT(SWITCHING) | SM_BIT(CLOSING)) || !env_timer_running(&r->timer));
+}
+
+static const struct sm_type restore_type = SM_TYPE("restore", states, check_restore);
 
 const struct metadata *restore_metadata(const struct restore *r)
 {
@@ -67,10 +92,11 @@ int restore_open_bucket(const struct restore *r, const char *url, struct bucket 
 /* The newest cut decides for the whole archive (decision 216). */
 uint32_t restore_archive_level(const struct history_req *history)
 {
-    const Flotilla__Archive__Header *h = history->unsupported != NULL ? history->unsupported
-                                         : history->newest != NULL    ? history->newest
-                                                                      : history->found;
-    return h != NULL ? h->feature_level : 0;
+    if (history->unsupported != NULL)
+        return history->unsupported->feature_level;
+    if (history->newest != NULL)
+        return history->newest->feature_level;
+    return history->found != NULL ? history->found->feature_level : 0;
 }
 
 bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE])
@@ -170,10 +196,8 @@ static void decide(struct restore *r, const cluster_job *job)
     }
 }
 
-static void on_check(struct env_timer *timer)
+static void take_order(struct restore *r, const cluster_job *job)
 {
-    struct restore *r = container_of(timer, struct restore, timer);
-    const cluster_job *job = restore_active_job(r);
     if (job_phase(job) == RESTORE_SWITCHING && r->order.id == 0) {
         r->order = (struct rpc_restore){job->id, job->sealed_version};
         /* The switch may end the login of the command that polls for it, so that gets time to see the order.
@@ -181,16 +205,35 @@ static void on_check(struct env_timer *timer)
         if (metadata_user_count(restore_metadata(r)) > 0)
             r->switch_ms = env_now_ms(r->options.env) + SWITCH_NOTICE_MS;
     }
+
+    if (r->order.id != 0)
+        sm_move(&r->machine, ORDERED);
+}
+
+static void switch_when_due(struct env_timer *timer)
+{
+    struct restore *r = container_of(timer, struct restore, timer);
     if (env_now_ms(r->options.env) < r->switch_ms) {
-        env_timer_start(r->options.env, timer, ACTIVE_CHECK_MS * NS_PER_MS, on_check);
+        env_timer_start(r->options.env, timer, ACTIVE_CHECK_MS * NS_PER_MS, switch_when_due);
         return;
     }
-    if (r->order.id != 0) {
-        r->is_closing = true;
-        rpc_await_restore(r->options.rpc, r->order.id, NULL, NULL);
-        r->options.switch_now(r->options.data, r->order); /* This may free `r`. */
+
+    sm_move(&r->machine, SWITCHING);
+    rpc_await_restore(r->options.rpc, r->order.id, NULL, NULL);
+    r->options.switch_now(r->options.data, r->order); /* This may free `r`. */
+}
+
+static void on_check(struct env_timer *timer)
+{
+    struct restore *r = container_of(timer, struct restore, timer);
+    const cluster_job *job = restore_active_job(r);
+    if (sm_is(&r->machine, WATCHING))
+        take_order(r, job);
+    if (sm_is(&r->machine, ORDERED)) {
+        switch_when_due(timer);
         return;
     }
+
     bool is_active = job != NULL || follower_staging(r->follower).step != STAGING_ABSENT;
     env_timer_start(r->options.env, timer, (is_active ? ACTIVE_CHECK_MS : IDLE_CHECK_MS) * NS_PER_MS,
                     on_check);
@@ -204,7 +247,7 @@ static void on_check(struct env_timer *timer)
 
 void restore_wake(struct restore *r)
 {
-    if (!r->is_closing)
+    if (sm_is_any(&r->machine, SM_BIT(WATCHING) | SM_BIT(ORDERED)))
         env_timer_start(r->options.env, &r->timer, 0, on_check);
 }
 
@@ -214,6 +257,7 @@ struct restore *restore_create(const struct restore_options *options)
 {
     struct restore *r = memory_zalloc(sizeof *r);
     r->options = *options;
+    sm_init(&r->machine, &restore_type);
     list_init(&r->changes);
     r->follower = follower_create(r);
     r->enrollment = enrollment_create(r);
@@ -235,18 +279,26 @@ static void on_follower_closed(void *data)
     closed(closed_data);
 }
 
-void restore_close(struct restore *r, void (*closed)(void *data), void *data)
+/* Returns the id of the job whose switch would separate this node from its peers, or 0. */
+static uint64_t awaited_job_id(struct restore *r)
 {
+    if (r->order.id != 0)
+        return r->order.id;
+
     const cluster_job *job = restore_active_job(r);
     uint64_t staged_id = follower_staging(r->follower).job.id;
-    r->is_closing = true;
+    return staged_id == 0 && job != NULL ? job->id : staged_id;
+}
+
+void restore_close(struct restore *r, void (*closed)(void *data), void *data)
+{
     r->closed = closed;
     r->closed_data = data;
     /* The peer port stays open for a while. */
-    if (r->order.id == 0)
-        r->order.id = staged_id == 0 && job != NULL ? job->id : staged_id;
-    rpc_await_restore(r->options.rpc, r->order.id, NULL, NULL);
+    rpc_await_restore(r->options.rpc, awaited_job_id(r), NULL, NULL);
     env_timer_stop(r->options.env, &r->timer);
+    sm_move(&r->machine, CLOSING);
+
     changes_close(r);
     reports_stop(r);
     follower_close(r->follower, on_follower_closed, r);

@@ -52,7 +52,13 @@ struct restore_req {
 };
 typedef void (*restore_cb)(struct restore_req *req, int status);
 
-/* The values are stored in the metadata log. */
+/* The phases of the job. The values are stored in the metadata log. changes.c has the table of transitions.
+ *
+ *   restore:     NONE -----------------------------> FILLING -> SWITCHING -> DONE
+ *                                                     ^   |
+ *   standby:     NONE -> FOLLOWING <-> CLAIMING ------+   +---> FAILED
+ *
+ * A cancellation returns to NONE. A new job may follow DONE and FAILED, or turn a standby into a restore. */
 enum restore_phase {
     RESTORE_NONE = 0,
     RESTORE_FOLLOWING = 1, /* A standby downloads each new restore point. */
@@ -92,7 +98,7 @@ struct restore_status {
     bool raises_level;     /* A promotion would raise the archive's feature level to the standby's. */
     bool is_contested;     /* The standby may be following a copy of the primary. */
     uint32_t stale_groups; /* Partitions that are restored to an earlier instant. */
-    const Flotilla__Archive__Staleness *stale; /* Names them, or NULL. Valid in this loop iteration. */
+    const Flotilla__Archive__Staleness *stale;   /* Names them, or NULL. Valid in this loop iteration. */
     const Flotilla__Archive__Timeline *timeline; /* Converts the times in `stale`. Valid as long. */
     int64_t stale_ms;                 /* The time of a later state that only `allows_stale` restores, or 0. */
     uint64_t done_bytes, total_bytes; /* Sums over the nodes. */

@@ -2,6 +2,7 @@
  * repeated, and the state that orders it is removed last. */
 #include "node/archive/restore/staging.h"
 #include "node/storage/directory/data_dir.h"
+#include "node/base/assert.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/text_file.h"
@@ -152,6 +153,9 @@ static int replace_journal(const struct paths *p, bool discards)
 
 static int complete_switch(const struct paths *p, enum staging_step step)
 {
+    /* The replicas are replaced only under a durable order, which makes a restart complete the switch. */
+    ASSERT(step == STAGING_SWITCHING || step == STAGING_DISCARDING);
+
     char from[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX];
     format_path(from, p->staging, "state");
     format_path(to, p->data, "restored");
