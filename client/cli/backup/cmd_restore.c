@@ -155,7 +155,8 @@ static void print_reader_notice(const json_t *status)
     char time[DISPLAY_TEXT_SIZE];
     printf("readers that start at the end, as Kafka's do by default, miss new records where they have no "
            "position;\n"
-           "a group that had members has one in each of their partitions that was empty;\n"
+           "a group that had members at the restore point misses nothing in partitions that were empty "
+           "then;\n"
            "before a group returns, run this for each partition without an offset in `flotilla group "
            "describe`:\n"
            "  flotilla group reset GROUP --topic TOPIC --partition N --to %s\n"

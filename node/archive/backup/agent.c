@@ -274,7 +274,8 @@ static void start_upload(struct agent *a, const char *failure)
     char reason[2 * BUCKET_MESSAGE_SIZE];
     if (failure != NULL) {
         snprintf(reason, sizeof reason,
-                 "it cannot read the controller's last cut (%s); all nodes need the same archive and key",
+                 "it cannot read the newest backup that the controller has written (%s); all nodes "
+                 "need the same archive and key",
                  failure);
         a->trusted_session = 0;
         reject_upload(a, reason);
