@@ -24,6 +24,55 @@ void publisher_report_soon(struct publisher *p)
     env_defer(p->router->env, &p->report, on_report);
 }
 
+/* ---- the life of a message ---- */
+
+#define HELD_STATES     (SM_BIT(PUBLISH_HELD) | SM_BIT(PUBLISH_CHECKING))
+#define REPORTED_STATES (SM_BIT(PUBLISH_ABANDONED) | SM_BIT(PUBLISH_REPORTED))
+#define PLACED_STATES   (SM_BIT(PUBLISH_STORING) | SM_BIT(PUBLISH_DONE))
+
+static void check_message(const struct state_machine *sm)
+{
+    const struct publisher_message *m = container_of(sm, struct publisher_message, state);
+    const bool is_held = sm_is_any(sm, HELD_STATES), is_reported = sm_is_any(sm, REPORTED_STATES);
+
+    ASSERT(is_held == !list_empty(&m->held_node));
+    ASSERT(is_reported == (m->publisher == NULL));
+    ASSERT(!is_held || (m->copy != NULL && m->outcome.status == 0));
+    ASSERT(!is_reported || m->claim == NULL);
+    /* Only a timeout or the node's stop reports a message that is still in use. */
+    if (sm_is_any(sm, SM_BIT(PUBLISH_FAILED_IN_CHECK) | SM_BIT(PUBLISH_ABANDONED)))
+        ASSERT(m->outcome.status != 0);
+    if (!sm_is(sm, PUBLISH_ABANDONED))
+        ASSERT(sm_is(sm, PUBLISH_STORING) == (m->open_appends > 0));
+}
+
+static const struct sm_state message_states[] = {
+    [PUBLISH_NEW] = {"new", SM_BIT(PUBLISH_HELD) | PLACED_STATES},
+    [PUBLISH_HELD] = {"held", SM_BIT(PUBLISH_CHECKING) | PLACED_STATES | SM_BIT(PUBLISH_REPORTED)},
+    [PUBLISH_CHECKING] = {"checking",
+                          SM_BIT(PUBLISH_HELD) | SM_BIT(PUBLISH_FAILED_IN_CHECK) | SM_BIT(PUBLISH_ABANDONED)},
+    [PUBLISH_FAILED_IN_CHECK] = {"failed in a check", SM_BIT(PUBLISH_DONE) | SM_BIT(PUBLISH_ABANDONED)},
+    [PUBLISH_STORING] = {"storing", SM_BIT(PUBLISH_DONE) | SM_BIT(PUBLISH_ABANDONED)},
+    [PUBLISH_DONE] = {"done", SM_BIT(PUBLISH_REPORTED)},
+    [PUBLISH_ABANDONED] = {"abandoned", SM_BIT(PUBLISH_REPORTED)},
+    [PUBLISH_REPORTED] = {"reported", 0},
+};
+static const struct sm_type message_type = SM_TYPE("published message", message_states, check_message);
+
+bool publisher_message_is_done(const struct publisher_message *m)
+{
+    return sm_is_any(&m->state, SM_BIT(PUBLISH_DONE) | SM_BIT(PUBLISH_FAILED_IN_CHECK));
+}
+
+void publisher_message_end_placing(struct publisher_message *m)
+{
+    list_remove(&m->held_node);
+    if (sm_is(&m->state, PUBLISH_CHECKING))
+        sm_move(&m->state, PUBLISH_FAILED_IN_CHECK);
+    else
+        sm_move(&m->state, m->open_appends > 0 ? PUBLISH_STORING : PUBLISH_DONE);
+}
+
 /* ---- memory limits ---- */
 
 static bool node_is_full(const struct queue_router *r)
@@ -52,6 +101,8 @@ void publisher_message_charge(struct publisher_message *m, size_t bytes)
 
 void publisher_message_free(struct publisher_message *m)
 {
+    sm_move(&m->state, PUBLISH_REPORTED);
+
     struct queue_router *r = m->router;
     bool was_full = node_is_full(r);
     r->publish_bytes -= m->size;
@@ -61,7 +112,8 @@ void publisher_message_free(struct publisher_message *m)
         LIST_FOR_EACH (node, &r->full_publishers)
             publisher_report_soon(LIST_ITEM(node, struct publisher, full_node));
     }
-    free(m->error);
+
+    free(m->outcome.message);
     free(m->copy);
     free(m->verdict);
     bytes_close(&m->recipients);
@@ -74,11 +126,6 @@ static void on_quota_delay(struct env_timer *timer)
 }
 
 /* ---- outcomes ---- */
-
-bool publisher_message_is_done(const struct publisher_message *m)
-{
-    return m->open_appends == 0 && list_empty(&m->held_node);
-}
 
 static void chain_to_topic(struct publisher *p, struct publisher_message *m, const char *topic)
 {
@@ -93,7 +140,7 @@ static void chain_to_topic(struct publisher *p, struct publisher_message *m, con
 static void end_claim(struct publisher_message *m)
 {
     if (m->claim != NULL)
-        fifo_claim_destroy(m->claim, m->status == 0);
+        fifo_claim_destroy(m->claim, m->outcome.status == 0);
     m->claim = NULL;
 }
 
@@ -121,60 +168,75 @@ static void unchain_from_topic(struct publisher *p, const struct publisher_messa
 
 void publisher_message_set_error(struct publisher_message *m, int status, const char *text)
 {
-    if (m->status != 0)
+    if (m->outcome.status != 0)
         return;
-    m->status = status;
-    m->error = memory_strdup(text);
+    m->outcome.status = status;
+    m->outcome.message = memory_strdup(text);
+}
+
+static void record_outcome(struct publisher_message *m, const struct append_outcome *outcome)
+{
+    /* A frontend may drop a message for a full queue silently, so that error must not hide another. */
+    if (outcome->status != 0 && m->outcome.status == ERR_QUEUE_FULL) {
+        free(m->outcome.message);
+        m->outcome.status = 0;
+    }
+    if (outcome->status != 0)
+        publisher_message_set_error(m, outcome->status, outcome->text);
+    if (outcome->is_log_deleted && m->target.is_topic)
+        publisher_message_set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
+
+    if (m->target.is_one_log && !outcome->is_log_deleted)
+        m->outcome.offset = outcome->offset >= 0 ? m->target.first_offset + outcome->offset : -1;
+    m->outcome.original_nonce = m->outcome.offset >= 0 ? outcome->original_nonce : 0;
+    m->outcome.rejection = outcome->rejection;
+    if (m->claim_role == CLAIM_NONE) /* Otherwise another node may have sent that copy. */
+        m->outcome.is_duplicate |= outcome->is_duplicate;
+
+    m->has_live_log |= !outcome->is_log_deleted;
+    if (outcome->may_be_stored && m->without_queue == WITHOUT_QUEUE_RETURN)
+        m->without_queue = WITHOUT_QUEUE_FAIL;
 }
 
 static void on_appended(struct append_req *req, const struct append_outcome *outcome)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
+    ASSERT(m->open_appends > 0);
+
     m->queues_left -= outcome->declined_by != 0 || outcome->is_log_deleted;
-    bool lacks_queue = m->needs_queue && m->queues_left == 0;
-    if (outcome->declined_by != 0 && m->may_be_declined && !lacks_queue &&
-        declines_may_hide(m->router, outcome, fair_hold_user(&m->hold), m->is_publish_subscribe)) {
+    bool lacks_queue = m->target.needs_queue && m->queues_left == 0;
+    if (outcome->declined_by != 0 && m->target.may_decline && !lacks_queue &&
+        declines_may_hide(m->router, outcome, fair_hold_user(&m->hold), m->target.is_publish_subscribe)) {
         static const struct append_outcome counted = {.text = "", .offset = -1};
         declines_log(m->router, outcome->declined_by, outcome->text);
-        if (!m->is_repeated && declines_add(m->router, outcome->declined_by, 1, req))
+        if (m->claim_role != CLAIM_REPEATED && declines_add(m->router, outcome->declined_by, 1, req))
             return;
         outcome = &counted;
     }
-    /* A frontend may drop a message for a full queue silently, so that error must not hide another. */
-    if (outcome->status != 0 && m->status == ERR_QUEUE_FULL) {
-        free(m->error);
-        m->status = 0;
-    }
-    if (outcome->status != 0)
-        publisher_message_set_error(m, outcome->status, outcome->text);
-    if (outcome->is_log_deleted && m->is_for_topic)
-        publisher_message_set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
-    if (m->has_one_log && !outcome->is_log_deleted)
-        m->offset = outcome->offset >= 0 ? m->first_offset + outcome->offset : -1;
-    m->original_nonce = m->offset >= 0 ? outcome->original_nonce : 0;
-    m->rejection = outcome->rejection;
-    m->is_duplicate |= outcome->is_duplicate && !m->is_claimed; /* Another node may have sent that copy. */
-    m->has_live_log |= !outcome->is_log_deleted;
-    m->is_returnable &= !outcome->may_be_stored;
+
+    record_outcome(m, outcome);
     m->open_appends--;
     publisher_release_copies(m);
     if (m->open_appends > 0)
         return;
+
     /* The message may have waited at the fence of a queue that was then deleted as empty. */
     if (!m->has_live_log || lacks_queue)
         publisher_message_set_error(m,
-                                    m->is_mandatory && !m->is_returnable ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
+                                    m->without_queue == WITHOUT_QUEUE_FAIL ? ERR_UNKNOWN_QUEUE : ERR_NO_ROUTE,
                                     "the queue was deleted before it confirmed the message");
-    if (m->publisher != NULL)
-        publisher_message_note_done(m);
-    else
+    if (sm_is(&m->state, PUBLISH_ABANDONED)) {
         publisher_message_free(m);
+    } else {
+        sm_move(&m->state, PUBLISH_DONE);
+        publisher_message_note_done(m);
+    }
 }
 
 static void on_blocked(struct append_req *req, const char *reason)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
-    if (m->is_blocked || m->publisher == NULL)
+    if (m->is_blocked || sm_is(&m->state, PUBLISH_ABANDONED))
         return;
     m->is_blocked = true;
     async_watch_end(m->router->env, m);
@@ -189,17 +251,18 @@ static struct publish_result result_of(const struct publisher_message *m)
 {
     struct publish_result result = {.sequence = m->sequence,
                                     .message = "",
-                                    .is_duplicate = m->is_duplicate,
-                                    .partition = m->partition,
-                                    .offset = m->offset,
-                                    .original_nonce = m->original_nonce,
-                                    .original = m->is_claimed && !m->is_repeated ? &m->copy->record : NULL};
-    if (m->status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
+                                    .is_duplicate = m->outcome.is_duplicate,
+                                    .partition = m->target.partition,
+                                    .offset = m->outcome.offset,
+                                    .original_nonce = m->outcome.original_nonce,
+                                    .original = m->claim_role == CLAIM_OWN ? &m->copy->record : NULL};
+    if (m->outcome.status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
         return result;
-    result.status = m->status;
-    result.rejection = m->rejection;
-    result.message = m->error != NULL ? m->error : "";
-    result.returned = m->status == ERR_NO_ROUTE ? m->copy : NULL;
+
+    result.status = m->outcome.status;
+    result.rejection = m->outcome.rejection;
+    result.message = m->outcome.message != NULL ? m->outcome.message : "";
+    result.returned = m->outcome.status == ERR_NO_ROUTE ? m->copy : NULL;
     return result;
 }
 
@@ -208,23 +271,32 @@ static void report_unroutable(struct queue_router *r, const struct publisher_mes
     char quoted[2 * sizeof r->unroutable.reason];
     r->unroutable.time_ms = env_now_ms(r->env);
     snprintf(r->unroutable.reason, sizeof r->unroutable.reason, "%s",
-             m->error != NULL ? m->error : error_text(ERR_NO_ROUTE));
+             m->outcome.message != NULL ? m->outcome.message : error_text(ERR_NO_ROUTE));
     LOG_LIMITED(&r->unroutable.log, r->unroutable.time_ms, "", r->service->logger, LOG_WARN,
                 "dropped a published message that has no route", "detail=%s",
                 logger_quote(quoted, sizeof quoted, r->unroutable.reason));
 }
 
-/* Reports the first message. If it has timed out, its appenders or its check free it later. */
+static void count_outcome(struct queue_router *r, const struct publisher_message *m)
+{
+    if (m->outcome.status == 0)
+        r->counters.confirmed++;
+    else if (m->outcome.status == ERR_NO_ROUTE)
+        r->counters.unroutable++;
+    else
+        r->counters.rejected++;
+}
+
+/* Reports the first message, which is done or has timed out. */
 static void report_message(struct publisher *p, struct publisher_message *m)
 {
-    struct router_counters *counters = &p->router->counters;
     end_claim(m);
-    if (!m->is_repeated)
-        ++*(m->status == 0 ? &counters->confirmed
-                           : (m->status == ERR_NO_ROUTE ? &counters->unroutable : &counters->rejected));
-    if (m->status == ERR_NO_ROUTE && result_of(m).status == 0)
+    if (m->claim_role != CLAIM_REPEATED)
+        count_outcome(p->router, m);
+    if (m->outcome.status == ERR_NO_ROUTE && result_of(m).status == 0)
         report_unroutable(p->router, m);
-    if (!list_empty(&m->held_node))
+
+    if (sm_is_any(&m->state, HELD_STATES))
         publisher_stop_message_waits(p);
     list_remove(&m->node);
     list_remove(&m->held_node);
@@ -234,14 +306,19 @@ static void report_message(struct publisher *p, struct publisher_message *m)
     p->reported++;
     p->bytes -= m->size;
     p->blocked_count -= m->is_blocked;
+    ASSERT(p->options.orders_by_topic || p->reported == m->sequence);
+
     if (!p->is_destroyed) {
         struct publish_result result = result_of(m);
         p->options.completed(p->options.data, &result);
     }
+
     m->publisher = NULL;
     m->append.is_abandoned = true;
-    if (m->open_appends == 0 && !m->is_in_check)
+    if (sm_is_any(&m->state, SM_BIT(PUBLISH_HELD) | SM_BIT(PUBLISH_DONE)))
         publisher_message_free(m);
+    else
+        sm_move(&m->state, PUBLISH_ABANDONED);
 }
 
 static void on_timeout(struct env_timer *timer)
@@ -280,6 +357,8 @@ static void report_messages(struct publisher *p)
 
 static void free_publisher(struct publisher *p)
 {
+    ASSERT(p->reported == p->sent && p->bytes == 0);
+
     struct env *env = p->router->env;
     env_task_stop(env, &p->report);
     env_timer_stop(env, &p->timeout);
@@ -301,6 +380,7 @@ static void on_report(struct env_task *task)
     report_messages(p);
     if (list_empty(&p->held))
         publisher_stop_waits(p);
+
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
         p->options.blocked(p->options.data, p->reported_blocked ? p->blocked_reason : NULL);
@@ -309,6 +389,7 @@ static void on_report(struct env_task *task)
         list_remove(&p->full_node);
         p->options.writable(p->options.data);
     }
+
     /* A check starts only here, so that the messages of one loop iteration share it. */
     if (!list_empty(&p->held) && !publisher_is_waiting(p))
         publisher_check_held(p);
@@ -327,21 +408,26 @@ static uint64_t send_message(struct publisher *p, const struct publication *publ
         .append = {.done = on_appended, .blocked = p->options.blocked != NULL ? on_blocked : NULL},
         .publisher = p,
         .router = r,
-        .offset = -1,
+        .outcome.offset = -1,
         .sequence = ++p->sent,
         .sent_ns = env_now_ns(r->env)};
+    sm_init(&m->state, &message_type);
     list_init(&m->held_node);
     list_push(&p->messages, &m->node);
     if (p->options.orders_by_topic && publication->topic.name != NULL)
         chain_to_topic(p, m, publication->topic.name);
     fair_hold_copy(&m->hold, &p->user);
-    m->is_claimed = m->is_repeated = m->is_duplicate = recipients != NULL;
-    if (m->is_repeated)
+
+    if (recipients != NULL) {
+        m->claim_role = CLAIM_REPEATED;
+        m->outcome.is_duplicate = true;
         bytes_append(&m->recipients, recipients->data, recipients->size);
-    else
+    } else {
         r->counters.published++;
+    }
     publisher_message_charge(m, sizeof *m + m->recipients.size);
     async_watch_begin(r->env, m);
+
     publisher_place(p, m, publication);
     if (publisher_message_is_done(m))
         publisher_message_note_done(m);

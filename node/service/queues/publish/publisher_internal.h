@@ -3,46 +3,95 @@
 #define SERVICE_QUEUES_PUBLISH_PUBLISHER_INTERNAL_H
 
 #include "node/base/id_map.h"
+#include "node/base/state_machine.h"
 #include "node/cluster/routing_lease.h"
 #include "node/env/pace.h"
 #include "node/service/queues/publish/diversion.h"
 #include "node/service/queues/publish/publish_check.h"
 
+/* The life of a message. It usually takes only the top row.
+ *
+ *      NEW ------------+--> STORING --> DONE --> REPORTED
+ *       |              |                 ^          ^
+ *       v              |                 |          |
+ *      HELD -----------+                 |      ABANDONED
+ *       ^ |                              |
+ *       | v                              |
+ *      CHECKING --> FAILED_IN_CHECK -----+
+ *
+ * A message that needs no append, as after an error, skips STORING. One that times out is reported
+ * before it is DONE. It is then ABANDONED for as long as a check or an appender refers to it. */
+enum publish_state {
+    PUBLISH_NEW,             /* publisher_send is placing it. */
+    PUBLISH_HELD,            /* It waits in the publisher's `held` list (publisher_placing.c). */
+    PUBLISH_CHECKING,        /* It is held, and a check against contracts reads its `copy`. */
+    PUBLISH_FAILED_IN_CHECK, /* The node's stop has failed it, and the check still reads its `copy`. */
+    PUBLISH_STORING,         /* It has open appends. */
+    PUBLISH_DONE,            /* Its outcome is known, and waits for the reports of earlier messages. */
+    PUBLISH_ABANDONED,       /* It has been reported, and no longer belongs to the publisher. */
+    PUBLISH_REPORTED,        /* Nothing refers to it, and it is freed. */
+};
+
+/* What becomes of a message if all of its queues are deleted or decline it. */
+enum without_queue {
+    WITHOUT_QUEUE_DROP,   /* It is not mandatory. */
+    WITHOUT_QUEUE_RETURN, /* It has keeps_copy, and no deleted queue can have stored it. */
+    WITHOUT_QUEUE_FAIL,
+};
+
+/* A message's part in the deduplication of a FIFO topic (fifo_claim.h). */
+enum claim_role {
+    CLAIM_NONE,
+    CLAIM_OWN,      /* The publisher's claim has replaced `copy` with the original for its id. */
+    CLAIM_REPEATED, /* It is the original of another publisher's claim. See publisher_send_original. */
+};
+
 struct publisher_message {
-    struct append_req append;
+    struct state_machine state;  /* An enum publish_state. */
     struct publisher *publisher; /* NULL once the message has been reported. */
     struct queue_router *router;
     struct list node;      /* In the publisher's `messages`. */
     struct list held_node; /* In the publisher's `held`. */
     uint64_t sequence;
     uint64_t sent_ns;
+    struct publication *copy; /* Set if the message is or was held, or may be returned. */
+    struct verdict *verdict;  /* Of the last check, while the message is held. */
+
     size_t size;             /* The memory that is charged for the message. */
     struct fair_hold hold;   /* Counts `size` for the user. */
     struct fair_hold copies; /* In the router's `copies`. Closed unless it has several targets. */
     size_t copy_bytes;       /* What one open append needs of that. */
-    uint32_t open_appends;   /* The number of appenders that are not done with it. */
-    int status;
-    char *error;
-    enum stream_rejection rejection;
-    int64_t offset, first_offset; /* See struct append_target. */
-    uint32_t partition;
-    bool has_one_log;
-    bool is_for_topic;
-    bool is_mandatory;
-    bool is_returnable; /* It has keeps_copy, and no deleted queue can have stored it. */
-    bool may_be_declined, needs_queue, is_publish_subscribe;
-    uint32_t queues_left; /* Its targets that have neither declined it nor been deleted. */
-    bool has_live_log;    /* One of its logs has responded, and was not just deleted. */
-    bool is_duplicate;
-    bool is_blocked;
-    bool is_in_check;         /* True while a check reads `copy`. */
-    uint64_t original_nonce;
-    struct publication *copy; /* Set if the message is or was held, or may be returned. */
-    struct verdict *verdict;  /* Of the last check, while the message is held. */
-    bool is_claimed;          /* If true, `copy` is the original for its id, and these are its recipients. */
-    struct bytes recipients;
+
+    struct append_req append;
+    uint32_t open_appends; /* The number of appenders that are not done with it. */
+    uint32_t queues_left;  /* Its targets that have neither declined it nor been deleted. */
+    enum without_queue without_queue;
+    bool has_live_log; /* One of its logs has responded, and was not just deleted. */
+    bool is_blocked;   /* It counts in the publisher's `blocked_count`. */
+
+    /* Facts from the placement with which it is stored. They do not change afterwards. */
+    struct {
+        bool is_topic, is_one_log;
+        bool may_decline;                       /* See placement_allows_declines. */
+        bool needs_queue, is_publish_subscribe; /* As in struct placement. */
+        uint32_t partition;                     /* Of the one log. */
+        int64_t first_offset;                   /* Of the one log, as in struct append_target. */
+    } target;
+
+    /* What is known so far. The fields are as in struct publish_result. */
+    struct {
+        int status;
+        char *message; /* NULL without an error. */
+        enum stream_rejection rejection;
+        bool is_duplicate;
+        int64_t offset;
+        uint64_t original_nonce;
+    } outcome;
+
+    enum claim_role claim_role;
+    struct bytes recipients;  /* Of the original. Empty for CLAIM_NONE. */
     struct fifo_claim *claim; /* From its success to the end of the fan-out. Otherwise NULL. */
-    bool is_repeated;         /* See publisher_send_original. */
+
     /* With orders_by_topic, the unreported messages for one topic form a chain. */
     unsigned topic_hash;
     bool is_first_of_topic;
@@ -110,8 +159,12 @@ void publisher_send_original(struct publisher *p, const struct publication *orig
 void publisher_report_soon(struct publisher *p);
 /* Adds to the memory of an unreported message. */
 void publisher_message_charge(struct publisher_message *m, size_t bytes);
+/* Moves a reported message to which nothing refers to its last state, and frees it. */
 void publisher_message_free(struct publisher_message *m);
+/* Returns true if the message only waits to be reported. */
 bool publisher_message_is_done(const struct publisher_message *m);
+/* Ends the hold, if any, of a message that has been passed to its appenders or needs none. */
+void publisher_message_end_placing(struct publisher_message *m);
 /* Schedules the report of a message. The first one of a chain overtakes the messages for other topics. */
 void publisher_message_note_done(struct publisher_message *m);
 /* Keeps the first error of a message. */

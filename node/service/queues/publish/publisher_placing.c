@@ -5,6 +5,7 @@
  * of an inbox, a check against a contract (publish_check.h), a turn (pace.h), the claim of its id at a FIFO
  * topic (fifo_claim.h), or memory for its copies. A publisher has at most one such wait. All but the last two
  * serve many messages. */
+#include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
@@ -70,6 +71,27 @@ static void count(struct publisher_message *m, const struct placement *placement
         m->open_appends += declines_add(m->router, placement->declines[i].queue_id, 1, &m->append);
 }
 
+static enum without_queue without_queue_of(const struct publication *pub)
+{
+    if (!pub->is_mandatory)
+        return WITHOUT_QUEUE_DROP;
+    return pub->keeps_copy ? WITHOUT_QUEUE_RETURN : WITHOUT_QUEUE_FAIL;
+}
+
+static void note_target(struct publisher_message *m, const struct publication *pub,
+                        const struct placement *placement)
+{
+    m->target.is_topic = pub->topic.name != NULL;
+    m->target.may_decline = placement_allows_declines(placement);
+    m->target.needs_queue = placement->needs_queue;
+    m->target.is_publish_subscribe = placement->is_publish_subscribe;
+    m->target.is_one_log = placement->target_count == 1 && placement->decline_count == 0;
+    if (m->target.is_one_log) {
+        m->target.partition = placement->targets[0].partition;
+        m->target.first_offset = placement->targets[0].first_offset;
+    }
+}
+
 static void store(struct publisher_message *m, const struct publication *pub,
                   const struct placement *placement)
 {
@@ -83,22 +105,17 @@ static void store(struct publisher_message *m, const struct publication *pub,
         replies_send(m->router, owner->session->user, pub->routing_key, &placement->record);
         return;
     }
-    m->is_for_topic = pub->topic.name != NULL;
-    m->is_mandatory = pub->is_mandatory;
-    m->is_returnable = pub->keeps_copy;
-    m->may_be_declined = placement_allows_declines(placement);
-    m->has_one_log = placement->target_count == 1 && placement->decline_count == 0;
-    m->partition = m->has_one_log ? placement->targets[0].partition : 0;
-    m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
-    m->is_publish_subscribe = placement->is_publish_subscribe;
-    m->needs_queue = placement->needs_queue;
+
+    note_target(m, pub, placement);
+    m->without_queue = without_queue_of(pub);
     m->open_appends = m->queues_left = (uint32_t)placement->target_count;
     publisher_message_charge(m, placement->size * placement->target_count + placement->envelope_bytes +
                                     DECLINE_BYTES * placement->decline_count);
-    if (!m->is_duplicate)
+    if (!m->outcome.is_duplicate)
         count(m, placement);
+
     for (size_t i = 0; i < placement->target_count; i++) {
-        if (m->is_repeated && placement->targets[i].dedup_window_ms == 0) {
+        if (m->claim_role == CLAIM_REPEATED && placement->targets[i].dedup_window_ms == 0) {
             m->publisher->has_omitted_copy = true;
             m->open_appends--;
             continue;
@@ -183,7 +200,7 @@ static bool pay(struct publisher *p)
 static int find_placement(struct publisher *p, const struct publisher_message *m,
                           const struct publication *pub, struct placement *placement)
 {
-    const struct placement_history history = {m->is_claimed ? &m->recipients : NULL, m->verdict,
+    const struct placement_history history = {m->claim_role != CLAIM_NONE ? &m->recipients : NULL, m->verdict,
                                               &p->inbox_errors, p->options.is_transactional};
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &history, placement);
     placement->is_mandatory = pub->is_mandatory;
@@ -212,12 +229,15 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
         publisher_message_set_error(m, ERR_CANCELED, "discarded, because an earlier message has failed");
         return true;
     }
+
     if (!may_route(p, m) || !pay(p))
         return false;
+
     struct placement placement;
     int status = find_placement(p, m, pub, &placement);
     /* The node that has chosen the recipients may know newer definitions. */
-    bool lacks_recipient = m->is_duplicate && placement.target_count < fan_out_copy_count(&m->recipients);
+    bool lacks_recipient =
+        m->outcome.is_duplicate && placement.target_count < fan_out_copy_count(&m->recipients);
     if ((is_missing(status) || lacks_recipient) && m->sequence > p->known_sequence) {
         catch_up(p);
         return false;
@@ -238,11 +258,13 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
     }
     if (status == 0 && !publisher_reserve_copies(p, m, &placement))
         return false;
+
     if (status == 0)
         store(m, pub, &placement);
     else
         publisher_message_set_error(m, status, placement.error);
-    if ((status == ERR_NO_ROUTE || m->is_returnable) && pub->is_mandatory && m->copy == NULL) {
+    if ((status == ERR_NO_ROUTE || m->without_queue == WITHOUT_QUEUE_RETURN) && pub->is_mandatory &&
+        m->copy == NULL) {
         m->copy = publication_copy(pub);
         publisher_message_charge(m, publication_size(pub));
     }
@@ -261,11 +283,15 @@ static bool must_hold(const struct publisher *p)
 
 void publisher_place(struct publisher *p, struct publisher_message *m, const struct publication *pub)
 {
-    if (!must_hold(p) && place(p, m, pub))
+    if (!must_hold(p) && place(p, m, pub)) {
+        publisher_message_end_placing(m);
         return;
+    }
+
     m->copy = publication_copy(pub);
     publisher_message_charge(m, publication_size(pub));
     list_push(&p->held, &m->held_node);
+    sm_move(&m->state, PUBLISH_HELD);
 }
 
 static void set_verdict(struct publisher_message *m, struct verdict *verdict)
@@ -281,7 +307,7 @@ void publisher_place_held(struct publisher *p)
         struct publisher_message *m = LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
         if (!place(p, m, m->copy))
             return;
-        list_remove(&m->held_node);
+        publisher_message_end_placing(m);
         set_verdict(m, NULL);
         if (publisher_message_is_done(m))
             publisher_message_note_done(m);
@@ -320,7 +346,7 @@ static void on_inbox_created(struct cluster_op *op)
         id_map_add(&p->inbox_errors, p->inbox_owner, memory_strdup(op->error->message));
     } else if (is_rejected) {
         publisher_message_set_error(m, op->status, op->error->message);
-        list_remove(&m->held_node);
+        publisher_message_end_placing(m);
     }
     p->inbox_sequence = 0;
     publisher_place_held(p);
@@ -331,10 +357,11 @@ static void replace_with_original(struct publisher_message *m, const struct fifo
     struct publication *sent = m->copy, replaced = *sent;
     replaced.record = original->record;
     m->copy = publication_copy(&replaced);
-    m->is_claimed = true;
+    m->claim_role = CLAIM_OWN;
     bytes_append(&m->recipients, original->recipients.data, original->recipients.size);
-    publisher_message_charge(m, m->recipients.size + (m->is_duplicate ? publication_size(&replaced) : 0));
-    if (m->is_duplicate)
+    publisher_message_charge(m, m->recipients.size +
+                                    (m->outcome.is_duplicate ? publication_size(&replaced) : 0));
+    if (m->outcome.is_duplicate)
         set_verdict(m, NULL);
     free(sent);
 }
@@ -343,16 +370,20 @@ static void on_claimed(void *data, const struct fifo_outcome *outcome)
 {
     struct publisher *p = data;
     struct publisher_message *m = LIST_ITEM(list_first(&p->held), struct publisher_message, held_node);
-    m->is_duplicate = outcome->is_duplicate;
+    ASSERT(sm_is(&m->state, PUBLISH_HELD) && m->claim_role == CLAIM_NONE);
+
+    m->outcome.is_duplicate = outcome->is_duplicate;
     if (outcome->status == 0)
         replace_with_original(m, &outcome->original);
     else if (outcome->status != ERR_NOT_READY)
         publisher_message_set_error(m, outcome->status, outcome->error);
+
     struct placement placement; /* Neither a helper nor a retry counts the message. */
-    if (m->status != 0 && outcome->is_left && find_placement(p, m, m->copy, &placement) == 0)
+    if (m->outcome.status != 0 && outcome->is_left && find_placement(p, m, m->copy, &placement) == 0)
         count(m, &placement);
-    if (m->status != 0 || outcome->is_delivered)
-        list_remove(&m->held_node);
+    if (m->outcome.status != 0 || outcome->is_delivered)
+        publisher_message_end_placing(m);
+
     if (outcome->status == 0 && !outcome->is_delivered)
         m->claim = p->claim;
     else
@@ -364,10 +395,12 @@ static void on_claimed(void *data, const struct fifo_outcome *outcome)
 static void on_decided(void *message, struct verdict *verdict)
 {
     struct publisher_message *m = message;
-    m->is_in_check = false;
     set_verdict(m, verdict);
-    if (m->publisher == NULL)
+
+    if (sm_is(&m->state, PUBLISH_ABANDONED))
         publisher_message_free(m);
+    else
+        sm_move(&m->state, sm_is(&m->state, PUBLISH_CHECKING) ? PUBLISH_HELD : PUBLISH_DONE);
 }
 
 static void on_check_ended(struct publish_check *check)
@@ -382,13 +415,15 @@ void publisher_check_held(struct publisher *p)
         struct publisher_message *m = LIST_ITEM(node, struct publisher_message, held_node);
         struct placement placement;
         int status = find_placement(p, m, m->copy, &placement);
-        m->is_in_check = status == 0 && placement.contract_count > 0;
-        if (m->is_in_check)
+        if (status == 0 && placement.contract_count > 0) {
             publish_check_add(&p->check, m, &placement);
+            sm_move(&m->state, PUBLISH_CHECKING);
+        }
         work += 1 + placement.target_count;
         if (work >= CHECK_WORK_MAX || p->unpaid_cost > PACE_ITERATION_COST)
             break;
     }
+
     if (publish_check_is_empty(&p->check)) /* The message has timed out, or the definitions have changed. */
         publisher_place_held(p);
     else
