@@ -686,7 +686,7 @@ static bool is_instant(const struct served_queue *q, const struct head *head)
 
 static bool must_expire(const struct served_queue *q, const struct head *head)
 {
-    return !((q->awaits_claims || q->is_dispatching) && is_instant(q, head)) && has_expired(q, head);
+    return !(served_queue_is_delivering(q) && is_instant(q, head)) && has_expired(q, head);
 }
 
 static bool record_must_expire(const struct served_queue *q, const struct cached_record *record)

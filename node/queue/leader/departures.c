@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/fence.h"
+#include "node/queue/leader/life_cycle.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
@@ -219,7 +220,7 @@ int leader_reopen(struct leader *l, uint64_t queue_id, int64_t offset, const str
         (l->log->ops->may_delete != NULL && l->log->ops->may_delete(l->log, offset)))
         return ERR_QUEUE_LOADING;
     struct cached_record record;
-    int status = find_original(served_queue_awaken(q), offset, letter, &record);
+    int status = find_original(life_cycle_awaken(q), offset, letter, &record);
     if (status != 0)
         return status;
     struct bytes edit = {0};

@@ -7,9 +7,9 @@
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/inactivity.h"
+#include "node/queue/leader/life_cycle.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/offset_acks.h"
-#include "node/queue/leader/periods.h"
 #include "node/queue/leader/prepared.h"
 #include "node/queue/leader/reader.h"
 #include "node/queue/leader/relocation.h"
@@ -29,29 +29,15 @@
 enum {
     LAZY_COMMIT_MS =
         2, /* Time for which an acknowledgement that is not awaited waits for other operations. */
-    DEFERRED_COMMIT_MS = 1000, /* Likewise for the progress of a reader. */
+    DEFERRED_COMMIT_MS = 1000, /* The same for the progress of a reader. */
     PROPOSE_RETRY_MS = 20,
     CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which slews. */
     /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */
     STEP_RECORDS = 4096,
     STEP_RECORDS_PER_QUEUE = 64,
-    FEW_QUEUES = 4,
-    DORMANT_CHECK_MS = 1000,
-    DORMANT_BACKLOG = 65536, /* A longer one is too costly to count again. */
-    QUEUE_PLAN_COST = 1000,  /* As in pace.h. */
+    QUEUE_PLAN_COST = 1000, /* As in pace.h. */
     QUEUE_SKIP_COST = 100,
 };
-
-static int compare_id(const void *key, const void *item)
-{
-    uint64_t a = *(const uint64_t *)key, b = ((const struct served_queue *)item)->id;
-    return (a > b) - (a < b);
-}
-
-struct served_queue *leader_find_queue(const struct leader *l, uint64_t id)
-{
-    return sorted_set_find(&l->queues, &id, compare_id);
-}
 
 /* Returns the queue that owns the log, or NULL. */
 static struct served_queue *private_queue(const struct leader *l)
@@ -155,58 +141,6 @@ bool leader_may_discard(struct leader *l)
     return l->has_current_settings && l->is_active;
 }
 
-/* ---- dormant queues ---- */
-
-/* Clients leave thousands of queues behind to expire, such as one for each listing of a bucket's keys. New
- * records and removals cost those nothing. One that is used again catches up, as it would with a new leader.
- */
-static bool may_be_dormant(const struct served_queue *q)
-{
-    const struct leader *l = q->leader;
-    const struct queue_state *s = q->state;
-    return l->queues.count > env_threshold(l->log->env, THRESHOLD_LOOP_WORK, FEW_QUEUES, 1) &&
-           inactivity_only_awaits_expiry(q, DORMANT_CHECK_MS) && l->log->retention == TOPIC_RETAIN_LIMITS &&
-           q->request_count + q->holders->all.count + s->open.count + s->skipped.count + s->deferred +
-                   s->retained.runs ==
-               0 &&
-           list_empty(&q->holders->offset_acks) && !limits_are_set(q) &&
-           q->settings.ttl_ms == QUEUE_NO_LIMIT && !periods_may_expire(q) &&
-           limits_counted_backlog(q) < DORMANT_BACKLOG;
-}
-
-struct served_queue *served_queue_awaken(struct served_queue *q)
-{
-    if (!q->is_dormant)
-        return q;
-    q->is_dormant = false;
-    q->fresh_end = q->leader->end;
-    sorted_set_insert(&q->leader->awake, &q->id, compare_id, q);
-    if (q->seen_removals != q->leader->planned_removals) {
-        removals_count_missed(q);
-        served_queue_reset_position(q);
-    }
-    return q;
-}
-
-static void check_dormancy(struct leader *l)
-{
-    const uint64_t now_ns = env_now_ns(l->log->env);
-    for (size_t i = now_ns >= l->dormant_check_ns ? l->queues.count : 0; i-- > 0;) {
-        struct served_queue *q = l->queues.items[i];
-        l->dormant_check_ns = now_ns + DORMANT_CHECK_MS * NS_PER_MS;
-        if (!may_be_dormant(q)) {
-            served_queue_awaken(q);
-            plan_checkpoint(&l->plan);
-        } else if (!q->is_dormant) {
-            q->is_dormant = true;
-            q->seen_removals = l->planned_removals;
-            sorted_set_remove(&l->awake, &q->id, compare_id);
-        }
-    }
-    if (l->awake.count < l->queues.count)
-        leader_wake_in(l, l->dormant_check_ns - now_ns);
-}
-
 /* ---- passes ---- */
 
 static void on_task(struct env_task *task)
@@ -268,7 +202,7 @@ static void plan_queues(struct leader *l, const struct served_queue *only)
 {
     int64_t needed = l->end;
     if (only == NULL)
-        check_dormancy(l);
+        life_cycle_check_dormancy(l);
     removals_plan(l);
     for (size_t i = 0; i < l->awake.count; i++) {
         struct served_queue *q = l->awake.items[i];
@@ -328,6 +262,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         leader_wake(l);
         return;
     }
+
     struct env *env = l->log->env;
     uint64_t now_ns = env_now_ns(env), due_before_ns = l->timer_due_ns;
     if (only == NULL)
@@ -341,6 +276,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         l->wake_in_ns = l->timer_due_ns > now_ns ? l->timer_due_ns - now_ns : 0;
     read_clock(l);
     advance_end(l);
+
     /* The plan does not grow while the log rejects it. */
     int status = l->is_primary ? plan_propose_sealed(&l->plan) : 0;
     if (!l->is_primary) {
@@ -359,6 +295,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
     outputs_flush(&l->outputs);
     l->is_planning = false;
     activity_end(env);
+
     l->timer_due_ns = now_ns + l->wake_in_ns;
     if (l->wake_in_ns == UINT64_MAX)
         env_timer_stop(env, &l->timer);
@@ -393,10 +330,10 @@ int leader_propose_tied(struct leader *l, const struct state_entry *tied, const 
 {
     /* The log calls `plan` for the batch, and a pass must not enter the caller again. */
     bool was_planning = l->is_planning;
-    l->is_planning = l->is_tying = true;
+    l->is_planning = l->proposes_own_batch = true;
     int status = plan_propose_tied(&l->plan, tied, batch);
     l->is_planning = was_planning;
-    l->is_tying = false;
+    l->proposes_own_batch = false;
     if (status == 0 || !was_planning)
         leader_wake(l);
     return status;
@@ -434,12 +371,14 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
         l->has_prepared |= prepared_exist(table->queues.items[i]);
     l->may_have_fences = true;
     retention_inherit(l);
+
     plan_init(&l->plan, l->log, table);
     l->doubt = table->doubt;
     if (l->doubt.is_raised)
         plan_add(&l->plan, &(struct operation){OPERATION_DOUBT, .doubt.offset = l->doubt.offset});
     l->plan.observer = on_operation;
     l->plan.observer_data = l;
+
     outputs_init(&l->outputs, &l->plan, l->log, replica->runtime);
     l->records = record_cache_create(l->log, replica->runtime->records, on_records_loaded, l);
     l->start_search = time_search_create(l->log, on_start_searched, l);
@@ -489,10 +428,9 @@ static void define_queue(void *data, const struct queue_meta *meta, uint32_t par
         return;
     struct served_queue *q = leader_find_queue(l, meta->id);
     if (q != NULL) {
-        served_queue_configure(meta->changed != q->changed ? served_queue_awaken(q) : q, meta, partitions);
+        served_queue_configure(meta->changed != q->changed ? life_cycle_awaken(q) : q, meta, partitions);
     } else if ((q = served_queue_create(l, meta, partitions)) != NULL) {
-        sorted_set_insert(&l->queues, &meta->id, compare_id, q);
-        sorted_set_insert(&l->awake, &meta->id, compare_id, q);
+        life_cycle_open(q);
     } else if (queue_table_find(&l->plan.ahead, meta->id) == NULL && meta->id < visit->lowest_uncreated) {
         visit->lowest_uncreated = meta->id;
     }
@@ -507,10 +445,11 @@ static void drop_deleted_queues(struct leader *l, uint64_t lowest_uncreated)
         id = state->id;
         if (!runtime->queue_was_deleted(runtime->data, id))
             continue;
-        struct served_queue *q = sorted_set_remove(&l->queues, &id, compare_id);
-        sorted_set_remove(&l->awake, &id, compare_id);
-        if (q != NULL)
+        struct served_queue *q = leader_find_queue(l, id);
+        if (q != NULL) {
+            life_cycle_withdraw(q);
             served_queue_destroy(q, ERR_UNKNOWN_QUEUE);
+        }
         if (id < lowest_uncreated)
             plan_add(&l->plan, &(struct operation){.type = OPERATION_DROP, .queue_id = id});
     }
@@ -541,7 +480,7 @@ void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32
 
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame)
 {
-    struct served_queue *q = served_queue_awaken(leader_find_queue(l, frame->queue_id));
+    struct served_queue *q = life_cycle_awaken(leader_find_queue(l, frame->queue_id));
     struct recipient sender = recipient_of(from, frame);
     read_clock(l);
     int status = fence_admit(q, frame);
@@ -550,6 +489,7 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
         leader_wake(l);
         return;
     }
+
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
     case FLOTILLA__QUEUE_FRAME__BODY_CHECK:
@@ -607,7 +547,10 @@ int leader_before_marker(struct leader *l, const struct marker *marker)
         }
     }
     leader_wake(l);
-    int status = !plan_is_pending(&l->plan) ? 0 : l->is_primary ? plan_propose(&l->plan) : ERR_NOT_PRIMARY;
+
+    int status = 0;
+    if (plan_is_pending(&l->plan))
+        status = l->is_primary ? plan_propose(&l->plan) : ERR_NOT_PRIMARY;
     return status != 0 ? status : has_effect;
 }
 
@@ -691,7 +634,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
     if (verdicts != NULL)
         read_clock(l);
     if (private_queue(l) != NULL)
-        limits_batch_proposed(private_queue(l), header, batch, l->is_tying ? NULL : verdicts);
+        limits_batch_proposed(private_queue(l), header, batch, l->proposes_own_batch ? NULL : verdicts);
 }
 
 void leader_batch_committed(struct leader *l)

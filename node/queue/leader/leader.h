@@ -60,7 +60,7 @@ struct leader {
     uint64_t fence_overdue_ns; /* Of the topic's fence. Private to fence.c. */
     bool has_new_stats;        /* It has called `stats_changed` since leader_each_stats. */
     bool is_planning;
-    bool is_tying; /* The batch that is being proposed is the leader's own. */
+    bool proposes_own_batch; /* True during leader_propose_tied. */
 };
 
 /* The plan starts from `table`. */

@@ -357,7 +357,7 @@ void rate_charge(struct served_queue *q, uint64_t count)
 
 bool rate_is_pending(const struct served_queue *q)
 {
-    return q->rate->is_pending && q->is_dispatching;
+    return q->rate->is_pending && sm_is(&q->life, SERVED_DISPATCHING);
 }
 
 void rate_receive(struct served_queue *q, struct queue_peer from, const Flotilla__QueueTokens *tokens)

@@ -9,6 +9,7 @@
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/inactivity.h"
 #include "node/queue/leader/leases.h"
+#include "node/queue/leader/life_cycle.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/listing.h"
 #include "node/queue/leader/marks.h"
@@ -84,6 +85,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     fair_table_open(&q->log_ranges, q->leader->log->env, LIMIT_PARTITION_RANGES, q->leader, meta->user);
     if (q->leader->log->turn_owner == 0)
         q->leader->log->turn_owner = q->pace.owner;
+
     if (q->settings.delay_ms != meta->settings.delay_ms) {
         q->timer.reapplied_end = 0;
         for (unsigned level = 0; level < q->state->levels; level++)
@@ -95,6 +97,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
     q->settings.subjects = q->settings.deliver_subject = q->settings.subscription_of = NULL;
     q->settings.access_policy = q->settings.redrive_allow_policy = NULL;
+
     q->records = leader_records_for(q->leader, &q->settings);
     periods_configure(q, meta);
     if (!q->leader->log->is_private) {
@@ -163,6 +166,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     }
 
     struct served_queue *q = memory_zalloc(sizeof(*q) + state->levels * sizeof(q->heads[0]));
+    life_cycle_init(q);
     q->leader = l;
     q->id = meta->id;
     q->state = state;
@@ -177,11 +181,13 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     list_init(&q->requests);
     list_init(&q->takes);
     list_init(&q->responded_takes);
+
     q->line = line_create(q);
     q->limits = limits_create();
     q->searches = searches_create();
     q->rate = rate_create(q);
     q->holders = holders_create(q);
+
     if (is_new)
         totals_begin_backlog(q);
     else
@@ -229,6 +235,8 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     offset_acks_end(q, error);
     holders_destroy(q, error);
+    life_cycle_close(q);
+
     line_destroy(q->line);
     searches_destroy(q);
     rate_destroy(q->rate);
@@ -292,6 +300,19 @@ static bool is_stalled(struct served_queue *q, bool is_waiting)
     return env_now_ns(log->env) - q->stalled_since_ns >= PATIENCE_MS * NS_PER_MS;
 }
 
+/* Deals the ready messages, and returns the state in which that leaves the queue. */
+static enum served_state plan_deliveries(struct served_queue *q, unsigned records)
+{
+    if (offset_acks_block_deliveries(q) || run_step(q, records, queue_reader_resume) ||
+        run_step(q, records, dispatch_messages))
+        return SERVED_DISPATCHING;
+
+    const bool has_messages = served_queue_backlog(q) + q->state->open.messages_in[MESSAGE_READY] > 0;
+    if (q->line->set_aside > 0 || (has_messages && (line_is_in_grace(q) || searches_are_waiting(q))))
+        return SERVED_AWAITING_CLAIMS;
+    return SERVED_CAUGHT_UP;
+}
+
 /* Consumers come before expiry and the length limit, so that a new message which a waiter can take
  * immediately is never subject to them. */
 void served_queue_plan(struct served_queue *q, unsigned records)
@@ -303,6 +324,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     line_advance(q);
     listing_finish(q);
     (void)unreadable_end_wait(q);
+
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, timer_reapply_delay);
     is_waiting |= run_step(q, records, leases_expire);
@@ -310,20 +332,20 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     is_waiting |= run_step(q, records, limits_count);
     is_waiting |= run_step(q, records, offset_acks_plan);
     is_waiting |= run_step(q, records, limits_drop_requeued);
-    q->is_dispatching = offset_acks_block_deliveries(q) || run_step(q, records, queue_reader_resume) ||
-                        run_step(q, records, dispatch_messages);
-    const bool has_messages = served_queue_backlog(q) + q->state->open.messages_in[MESSAGE_READY] > 0;
-    q->awaits_claims =
-        q->line->set_aside > 0 || (has_messages && (line_is_in_grace(q) || searches_are_waiting(q)));
-    if (!q->is_dispatching && !q->awaits_claims) {
+
+    life_cycle_note_pass(q, plan_deliveries(q, records));
+    const bool is_dispatching = sm_is(&q->life, SERVED_DISPATCHING);
+    if (sm_is(&q->life, SERVED_CAUGHT_UP)) {
         q->fresh_end = served_queue_end(q);
         q->last_pass_ms = q->leader->now_ms;
     }
+
     if (!unused_is_awaited(q) && !rate_is_pending(q)) {
         if (!inactivity_ends_with_returned(q))
             is_waiting |= run_step(q, records, backlog_expire);
         is_waiting |= run_step(q, records, limits_enforce);
     }
+
     const bool had_moves = q->has_moves;
     q->has_moves = q->state->open.messages_in[MESSAGE_MOVING] > 0 || (had_moves && is_waiting);
     if (had_moves && !q->has_moves) /* A deletion that they have prevented can succeed now. */
@@ -337,14 +359,16 @@ void served_queue_plan(struct served_queue *q, unsigned records)
         leader_wake_in(q->leader, 0);
         is_waiting = true;
     }
+
     served_queue_begin_step(q, records);
-    const bool stalls = is_stalled(q, is_waiting || q->is_dispatching);
+    const bool stalls = is_stalled(q, is_waiting || is_dispatching);
     if (stalls)
         takes_reject_stalled(q, ERR_REMOTE_UNAVAILABLE);
     unreadable_fail_consumers(q);
-    dispatch_finish_polls(q, is_waiting || q->is_dispatching, stalls);
-    takes_finish(q, is_waiting || q->is_dispatching);
+    dispatch_finish_polls(q, is_waiting || is_dispatching, stalls);
+    takes_finish(q, is_waiting || is_dispatching);
     line_send_offers(q);
+
     run_step(q, records,
              relocation_plan); /* Before the scans, which could take all reads of the record cache. */
     requests_plan(q, is_waiting, records);

@@ -6,6 +6,7 @@
 #define QUEUE_LEADER_SERVED_QUEUE_H
 
 #include "node/base/id_map.h"
+#include "node/base/state_machine.h"
 #include "node/env/pace.h"
 #include "node/queue/leader/leader.h"
 #include "node/security/fair_pool.h"
@@ -54,7 +55,7 @@ struct relocation {
 /* Private to relocation.c: the limited waits of a relocation for clients. A time of 0 means none. */
 struct relocation_waits {
     uint64_t scanned_until_ns; /* A scan may continue until then. */
-    uint64_t removed_until_ns; /* Likewise for one that removes messages. */
+    uint64_t removed_until_ns; /* The same for a scan that removes messages. */
     uint64_t scans_since_ns;   /* The start of the wait for scans. */
     int64_t overdue_end;       /* The records below it have had that wait. */
 
@@ -83,7 +84,28 @@ struct reader_state {
     int64_t resume_offset, resume_end;
 };
 
+/* The life of a queue on its leader (life_cycle.h). Each pass selects one of the three *awake* states.
+ *
+ *                   +------------------- awake -------------------+
+ *      OPENING ---> | CAUGHT_UP    DISPATCHING    AWAITING_CLAIMS | ---> CLOSED
+ *                   +---------------------------------------------+        ^
+ *                          ^                 |                             |
+ *                          +---- DORMANT <---+                             |
+ *                                   +--------------------------------------+
+ *
+ * What must outlast the leader, such as a fence or QUEUE_DOOMED, is in the replicated `state` instead. */
+enum served_state {
+    SERVED_OPENING,         /* served_queue_create is rebuilding the local state. */
+    SERVED_CAUGHT_UP,       /* The last pass has left no message that a waiter could take. */
+    SERVED_DISPATCHING,     /* It may have left messages that a holder has credit for. */
+    SERVED_AWAITING_CLAIMS, /* Ready messages may be for waiters that have not claimed them, or not returned.
+                             */
+    SERVED_DORMANT,         /* The queue only waits for its expiry, and passes leave it out. */
+    SERVED_CLOSED,          /* The queue is deleted or the term has ended, and it is freed. */
+};
+
 struct served_queue {
+    struct state_machine life; /* An enum served_state. Only life_cycle.c changes it. */
     struct leader *leader;
     uint64_t id;
     const struct queue_state *state; /* In the table `ahead`. */
@@ -91,7 +113,7 @@ struct served_queue {
     struct queue_settings settings; /* Without its strings, and with only its own `ttl` (periods.h). */
     struct filter *filter;          /* May be NULL. */
     uint64_t changed;               /* As in struct queue_meta. */
-    int64_t created_ms;             /* Likewise. */
+    int64_t created_ms;             /* As in struct queue_meta. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
     struct queue_profile profile;
@@ -109,13 +131,9 @@ struct served_queue {
         uint64_t since_ns;  /* All passes since then have stopped at one. Otherwise it is 0. */
     } unreadable;           /* See unreadable.h. */
     bool reports_usage;     /* Private to capacity.c. */
-    bool is_dormant;        /* Passes leave it out. See leader.c. */
-    uint64_t seen_removals; /* The leader's `planned_removals` when that began. */
+    uint64_t seen_removals; /* While it is dormant: the leader's `planned_removals` when that began. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
-    bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
-    bool awaits_claims; /* Ready messages may be for waiters that have not claimed them, or not returned yet.
-                         */
-    /* The queue's end and the log's time in the last pass that had neither. Later messages are *fresh*. */
+    /* The queue's end and the log's time in the last pass that caught up. Later messages are *fresh*. */
     int64_t fresh_end, last_pass_ms;
     int64_t unparsable_end; /* The offset after the last unparsable record, or -1. */
 
@@ -158,7 +176,7 @@ struct served_queue {
     struct list requests;
     size_t request_count;
     struct sorted_set receives;         /* Private to takes.c. */
-    struct list takes, responded_takes; /* Likewise. The second is empty between passes. */
+    struct list takes, responded_takes; /* Private to takes.c. The second is empty between passes. */
     size_t take_count;
     int64_t acknowledged_end; /* A cumulative acknowledgement would find nothing below this offset. */
 
@@ -174,6 +192,12 @@ struct served_queue {
 static inline bool served_queue_has(const struct served_queue *q, enum rule rule)
 {
     return (q->profile.rules & (uint32_t)rule) != 0;
+}
+
+/* Returns true if ready messages may be about to go to a waiter. */
+static inline bool served_queue_is_delivering(const struct served_queue *q)
+{
+    return sm_is_any(&q->life, SM_BIT(SERVED_DISPATCHING) | SM_BIT(SERVED_AWAITING_CLAIMS));
 }
 
 static inline bool served_queue_is_subscribed(const struct served_queue *q)
@@ -247,8 +271,6 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
 void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions);
 /* Reports `error` to the holders and the pending requests. */
 void served_queue_destroy(struct served_queue *q, int error);
-/* Ends the queue's dormancy (leader.c), and returns it. */
-struct served_queue *served_queue_awaken(struct served_queue *q);
 /* Runs the steps of a pass, each of which may read `records` records. */
 void served_queue_plan(struct served_queue *q, unsigned records);
 void served_queue_begin_step(struct served_queue *q, unsigned records);

@@ -148,7 +148,8 @@ static struct queue_obstacles find_obstacles(const struct served_queue *q, uint6
 void stats_collect(struct served_queue *q, struct queue_stats *stats)
 {
     const struct queue_state *s = q->state;
-    const bool omits_removals = q->is_dormant && q->seen_removals != q->leader->planned_removals;
+    const bool omits_removals =
+        sm_is(&q->life, SERVED_DORMANT) && q->seen_removals != q->leader->planned_removals;
     const struct message_count backlog = totals_backlog(q, q->settings.counts_backlog);
     /* The count skips holes, and their messages enter the totals only when the cursor passes them. */
     const bool omits_compacted = q->settings.counts_backlog && totals_is_behind_compaction(q);

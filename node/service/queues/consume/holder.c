@@ -52,7 +52,9 @@ static void check_holder(const struct state_machine *m)
         ASSERT(h->was_attached && log_client_is_connected(&h->client));
     else
         ASSERT(!log_request_is_pending(&h->poll) && h->polled_messages == 0 && h->room == 0);
-    ASSERT(!holder_has_ended(h) || list_empty(&h->settlements));
+    ASSERT(holder_is_attached(h) || (h->credit_messages == 0 && h->offered_ns == 0 && !h->is_idle));
+    ASSERT((h->settle_count == 0) == list_empty(&h->settlements));
+    ASSERT(!holder_has_ended(h) || (h->settle_count == 0 && h->foreign_acks == 0));
 }
 
 #define INTERRUPTED (SM_BIT(HOLDER_ATTACHING) | SM_BIT(HOLDER_ENDED))

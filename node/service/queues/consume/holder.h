@@ -51,16 +51,17 @@ struct holder_owner {
     const struct fair_hold *slot; /* The receiver's place among the consumers, which has its user. */
 };
 
-/* The end of a connection returns a holder to the first state. */
+/* A holder passes through these states in order. Only HANDED_OVER is optional. The end of a connection
+ * returns it from any state to the first one, and holder_end takes it to the last one. */
 enum holder_state {
-    HOLDER_ATTACHING,
-    HOLDER_ATTACHED,
-    HOLDER_CANCELING,
-    HOLDER_CANCELED, /* The leader sends no more messages. */
-    HOLDER_HANDED_OVER,
-    HOLDER_DETACHING,
-    HOLDER_DETACHED, /* Only its settlements may be pending. */
-    HOLDER_ENDED,
+    HOLDER_ATTACHING,   /* It waits for a leader, or for the result of its attach. */
+    HOLDER_ATTACHED,    /* It may ask for messages. */
+    HOLDER_CANCELING,   /* Its cancel is pending, so messages may still arrive. */
+    HOLDER_CANCELED,    /* The leader sends no more messages. */
+    HOLDER_HANDED_OVER, /* It keeps its leases, but has let a successor begin. */
+    HOLDER_DETACHING,   /* Its detach, which returns the remaining leases, is pending. */
+    HOLDER_DETACHED,    /* Only its settlements may be pending. */
+    HOLDER_ENDED,       /* It has no connection and no settlements. */
 };
 
 /* The fields are read-only for the receiver, except `was_polled` and `reported_role`. */
