@@ -1,6 +1,6 @@
 /* An entry of the replicated `assignments` is a leased range of length 1, whose offset is a hash.
  *
- *              offset                 holder          time_ms                      sequence_base
+ *              offset                 holder          rank                         sequence_base
  *   sticky     of the key and scope   its consumer    orders the keys by use       the scope
  *   balanced   of the holder          a member        0                            the scope
  *
@@ -44,7 +44,7 @@ static void assign(struct served_queue *q, const struct holder *h, uint64_t hash
 {
     int64_t position = position_of(hash, h->scope);
     PLAN(q, OPERATION_ASSIGN,
-         .range = {position, position + 1, MESSAGE_LEASED, .sequence_base = h->scope, .time_ms = use,
+         .range = {position, position + 1, MESSAGE_LEASED, .sequence_base = h->scope, .rank = use,
                    .holder = h->id});
 }
 
@@ -65,8 +65,8 @@ static int64_t sticky_limit(const struct served_queue *q)
 /* Returns the sticky entry that was used least recently and is not pinned, or NULL. */
 static const struct range *oldest_cached(const struct served_queue *q)
 {
-    const struct range *entry = range_set_first(&q->state->assignments, RANGES_BY_TIME);
-    return entry != NULL && entry->time_ms != USE_PINNED ? entry : NULL;
+    const struct range *entry = range_set_first(&q->state->assignments, RANGES_BY_USE);
+    return entry != NULL && entry->rank != USE_PINNED ? entry : NULL;
 }
 
 /* Returns true if the sticky keys without an entry follow the hash. */
@@ -209,10 +209,10 @@ void affinity_note_lease(struct served_queue *q, const struct holder *h, const s
     int64_t limit = sticky_limit(q);
     const struct range *entry = range_set_at(entries, position_of(lease->affinity_hash, h->scope));
     const struct range *newest =
-        range_set_previous(entries, RANGES_BY_TIME, &(struct range){.time_ms = USE_PINNED});
-    int64_t use = newest != NULL ? newest->time_ms + 1 : 1;
+        range_set_previous(entries, RANGES_BY_USE, &(struct range){.rank = USE_PINNED});
+    int64_t use = newest != NULL ? newest->rank + 1 : 1;
     /* Most leases write nothing, because an entry is renewed only halfway to its eviction. */
-    if (entry != NULL && holder_id_compare(&entry->holder, &h->id) == 0 && use - entry->time_ms <= limit / 4)
+    if (entry != NULL && holder_id_compare(&entry->holder, &h->id) == 0 && use - entry->rank <= limit / 4)
         return;
     bool has_cache = newest != NULL;
     assign(q, h, lease->affinity_hash, has_cache || entries->count >= (uint64_t)limit / 2 ? use : USE_PINNED);
@@ -338,7 +338,7 @@ void affinity_leave(struct served_queue *q, struct holder *h)
 
 void affinity_inherit(struct holders *hs, struct holder *h, const struct range *assignment)
 {
-    hs->affinity = assignment->time_ms == 0 ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_STICKY;
+    hs->affinity = assignment->rank == 0 ? KEY_AFFINITY_BALANCED : KEY_AFFINITY_STICKY;
     set_member(hs, h, true, hs->affinity);
     h->scope = assignment->sequence_base;
 }

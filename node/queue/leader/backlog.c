@@ -493,7 +493,7 @@ unsigned backlog_level_below(const struct served_queue *q, unsigned level)
             ? NULL
             : range_set_previous(
                   &s->open, RANGES_READY,
-                  &(struct range){.first = INT64_MAX, .level = (uint8_t)(level - 1), .time_ms = INT64_MAX});
+                  &(struct range){.first = INT64_MAX, .level = (uint8_t)(level - 1), .rank = INT64_MAX});
     const unsigned ready_end = r != NULL ? r->level + 1u : 0;
     const int64_t end = served_queue_end(q);
     if (queue_state_lowest_cursor(s) < end)
@@ -815,7 +815,7 @@ void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uin
            run.range.first < end) {
         run.limit = min_i64(min_i64(run.limit, end), run.range.first + (int64_t)(open_max - *ready));
         if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER)) /* Otherwise the offset decides. */
-            run.range.time_ms = RANK_UNSENT;
+            run.range.rank = RANK_UNSENT;
         do
             run_add(q, &run);
         while (run_find_more(q, &run));

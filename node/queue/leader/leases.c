@@ -80,7 +80,7 @@ static void put_back_unsent(struct served_queue *q, struct range range)
     range.deliveries--;
     if (range.deliveries == 0) {
         if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER))
-            range.time_ms = RANK_UNSENT;
+            range.rank = RANK_UNSENT;
         range.sequence_base = 0;
         if (range.holder.node_id ==
             0) /* Its receive was gone, so a lifetime of 0 lets it try another waiter. */
@@ -95,6 +95,7 @@ static void put_back_unsent(struct served_queue *q, struct range range)
 static void make_delayed(struct served_queue *q, struct range *range, int64_t delay_ms)
 {
     range->state = MESSAGE_DELAYED;
+    range->rank = 0;
     range->duration_ms = delay_ms;
     range->time_ms = time_after(q->leader->now_ms, delay_ms);
     leader_wake_at(q->leader, range->time_ms);
@@ -103,7 +104,7 @@ static void make_delayed(struct served_queue *q, struct range *range, int64_t de
 static void put_back(struct served_queue *q, struct range range, int64_t delay_ms)
 {
     if (delay_ms <= 0)
-        range.time_ms = ranks_next(q, &range);
+        range.rank = ranks_next(q, &range);
     else
         make_delayed(q, &range, delay_ms);
     if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
@@ -120,6 +121,7 @@ static bool join_group(struct served_queue *q, struct range range, int64_t min_m
         before->time_ms - q->leader->now_ms < min_ms || before->time_ms - q->leader->now_ms > max_ms)
         return false;
     range.state = MESSAGE_DELAYED;
+    range.rank = 0;
     range.time_ms = before->time_ms;
     range.duration_ms = before->duration_ms;
     PLAN(q, OPERATION_PUT, .range = range);
@@ -289,6 +291,7 @@ void leases_limit_waits(struct served_queue *q)
         if (is_timed && r->prepared_by == 0 && r->time_ms > latest_ms) {
             struct range range = *r;
             range.time_ms = latest_ms;
+            range.rank = range.state == MESSAGE_READY ? latest_ms : 0;
             PLAN(q, OPERATION_PUT, .range = range);
             plan_checkpoint(&q->leader->plan);
         }
@@ -300,7 +303,7 @@ static void begin_grace(struct served_queue *q, struct range ready)
     ready.failures += ready.failures < UINT32_MAX;
     ready.is_failure_reported = false;
     ready.duration_ms = GRACE_MS;
-    ready.time_ms = time_after(q->leader->now_ms, GRACE_MS);
+    ready.rank = ready.time_ms = time_after(q->leader->now_ms, GRACE_MS);
     PLAN(q, OPERATION_PUT, .range = ready);
 }
 
@@ -363,7 +366,7 @@ void leases_expire(struct served_queue *q)
             /* A delayed message that a relocation has opened keeps its place among those of the timer. */
             bool is_in_due_order = r->relocated_by != 0 && r->deliveries == 0 && !q->settings.ordered_by_key;
             ranks_choose_end(q, &ready, RETURN_WAIT);
-            ready.time_ms = is_in_due_order ? r->time_ms : ranks_next(q, &ready);
+            ready.rank = is_in_due_order ? r->time_ms : ranks_next(q, &ready);
             PLAN(q, OPERATION_PUT, .range = ready);
         }
         plan_checkpoint(&q->leader->plan);

@@ -8,7 +8,7 @@ void ranks_choose_end(const struct served_queue *q, struct range *range, enum re
     if (after == 0 || range->deliveries < after ||
         env_sabotaged(q->leader->log->env, SABOTAGE_POISON_STAYS_FIRST))
         return;
-    range->time_ms = RANK_BACK;
+    range->rank = RANK_BACK;
     range->sequence_base = (uint64_t)served_queue_end(q);
 }
 
@@ -20,18 +20,18 @@ int64_t ranks_next(const struct served_queue *q, const struct range *range)
         env_sabotaged(q->leader->log->env, SABOTAGE_REDELIVERED_BY_OFFSET))
         return 0;
     const int64_t lowest = is_back ? RANK_BACK : 1;
-    const struct range *last = range_set_previous(
-        &q->state->open, RANGES_READY,
-        &(struct range){.level = range->level, .time_ms = is_back ? INT64_MAX : RANK_UNSENT});
+    const struct range *last =
+        range_set_previous(&q->state->open, RANGES_READY,
+                           &(struct range){.level = range->level, .rank = is_back ? INT64_MAX : RANK_UNSENT});
     if (last == NULL || last->level != range->level || (is_back && !rank_is_back(last)))
         return lowest;
-    return last->time_ms + (range->first < last->first);
+    return last->rank + (range->first < last->first);
 }
 
 const struct range *ranks_first_at_back(const struct range_set *set, unsigned level)
 {
     const struct range *r =
-        range_set_seek(set, RANGES_READY, &(struct range){.level = (uint8_t)level, .time_ms = RANK_BACK});
+        range_set_seek(set, RANGES_READY, &(struct range){.level = (uint8_t)level, .rank = RANK_BACK});
     return r != NULL && r->level == level ? r : NULL;
 }
 

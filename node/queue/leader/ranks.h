@@ -1,6 +1,8 @@
-/* The place of a returned message among the ready ones, which the queue's profile decides. `time_ms` of its
- * range is its *rank*. At the front that is 0, or counts from 1 under RULE_REDELIVERS_IN_ORDER. A message at
- * the back also follows the new messages below the offset in its `sequence_base`.
+/* The place of a returned message among the ready ones, which the queue's profile decides. It is the `rank`
+ * of its range. At the front that is 0, or counts from 1 under RULE_REDELIVERS_IN_ORDER. A message at the
+ * back also follows the new messages below the offset in its `sequence_base`.
+ *
+ * A message whose delay has ended, and one that will depart, get that time as their rank.
  *
  * A rank never lets a message overtake an earlier one of its key. Order by key blocks the later ranges, and
  * under affinity a search parks them (affinity_may_overtake). */
@@ -19,7 +21,7 @@ struct served_queue;
 
 static inline bool rank_is_back(const struct range *ready)
 {
-    return ready->time_ms >= RANK_BACK;
+    return ready->rank >= RANK_BACK;
 }
 
 /* Marks a ready range for the back, if the profile sends it there after this way of return. */

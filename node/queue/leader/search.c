@@ -144,7 +144,7 @@ static void offer_ready_ranges(struct served_queue *q, struct search *s)
     /* The remaining levels examine all open ranges. */
     for (; r != NULL;
          r = range_set_next(open, RANGES_READY,
-                            &(struct range){.first = INT64_MAX, .level = r->level, .time_ms = INT64_MAX})) {
+                            &(struct range){.first = INT64_MAX, .level = r->level, .rank = INT64_MAX})) {
         struct lane *lane = lane_of(q, s, r->level);
         offset_set_add(&lane->offered, range_set_from(open, 0)->first,
                        range_set_previous(open, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX})->end);
@@ -348,7 +348,7 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
     if (target != NULL)
         range.holder = target->id;
     if (back != NULL) {
-        range.time_ms = back->time_ms;
+        range.rank = back->rank;
         range.sequence_base = back->sequence_base;
         range.deliveries = back->deliveries;
     }

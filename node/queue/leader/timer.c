@@ -96,7 +96,7 @@ static bool is_due(const struct served_queue *q, struct due_position position)
 static void open_due(struct served_queue *q, const struct due_entry *entry, const struct message_facts *facts)
 {
     struct range range = served_queue_new_range(q, entry->position.offset, facts);
-    range.time_ms = entry->position.due_ms;
+    range.rank = entry->position.due_ms;
     PLAN(q, OPERATION_PUT, .range = range);
 }
 

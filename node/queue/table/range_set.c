@@ -1,6 +1,7 @@
 /* Each order is a treap (Seidel and Aragon, "Randomized Search Trees", 1996). A node's weight is a keyed
  * hash, so a client cannot unbalance a tree by choosing which messages to settle. */
 #include "node/queue/table/range_set.h"
+#include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -46,7 +47,9 @@ static int compare(enum range_order order, const struct range *a, const struct r
         result = COMPARE(a->is_waiting, b->is_waiting);
     else if (order == RANGES_READY && a->level != b->level)
         result = COMPARE(a->level, b->level);
-    else if (order == RANGES_READY || order == RANGES_RETURNED || order == RANGES_BY_TIME)
+    else if (order == RANGES_READY || order == RANGES_RETURNED || order == RANGES_BY_USE)
+        result = COMPARE(a->rank, b->rank);
+    else if (order == RANGES_BY_TIME)
         result = COMPARE(a->time_ms, b->time_ms);
     return result != 0 ? result : COMPARE(a->first, b->first);
 }
@@ -303,6 +306,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     case RANGES_BY_TIME:
         return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0) ||
                (r->state == MESSAGE_READY && r->is_visibility && r->duration_ms != 0);
+    case RANGES_BY_USE:
+        return r->rank != 0 && r->state == MESSAGE_LEASED;
     case RANGES_RELOCATED:
         return r->relocated_by != 0;
     case RANGES_BY_AFFINITY:
@@ -374,6 +379,8 @@ static void account(struct range_set *set, const struct range *r, int sign)
 /* Adds the part [first, end) with the fields of `r`. The detail is stored behind the node. */
 static void add(struct range_set *set, const struct range *r, int64_t first, int64_t end)
 {
+    ASSERT(first < end);
+
     struct range_node *node = memory_alloc(sizeof(*node) + r->detail_size + 1);
     node->range = *r;
     node->range.first = first;
@@ -397,6 +404,8 @@ static void detach(struct range_set *set, struct range_node *node)
     for (enum range_order order = 0; order < RANGE_ORDERS; order++)
         if (belongs(set, order, &node->range))
             tree_remove(set, order, node);
+
+    ASSERT(set->messages_in[node->range.state] >= range_count(&node->range));
     account(set, &node->range, -1);
     update_key(set, &node->range);
 }
@@ -459,11 +468,11 @@ static bool can_merge(const struct range *a, const struct range *b)
            a->is_acknowledged == b->is_acknowledged && a->deliveries == b->deliveries &&
            a->failures == b->failures && a->body_size == b->body_size &&
            a->sequence_base == b->sequence_base && a->relocated_by == b->relocated_by && a->key_hash == 0 &&
-           b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
-           holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
-           a->prepared_by == b->prepared_by && a->prepared_epoch == b->prepared_epoch &&
-           a->is_failure_reported == b->is_failure_reported && a->worker == b->worker &&
-           a->overdue_s == b->overdue_s && a->reopened_ms == b->reopened_ms &&
+           b->key_hash == 0 && a->time_ms == b->time_ms && a->rank == b->rank &&
+           a->duration_ms == b->duration_ms && holder_id_compare(&a->holder, &b->holder) == 0 &&
+           a->target_queue_id == b->target_queue_id && a->prepared_by == b->prepared_by &&
+           a->prepared_epoch == b->prepared_epoch && a->is_failure_reported == b->is_failure_reported &&
+           a->worker == b->worker && a->overdue_s == b->overdue_s && a->reopened_ms == b->reopened_ms &&
            a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);
 }

@@ -40,11 +40,13 @@ struct range {
     int64_t reopened_ms;    /* When a redrive has last reopened the messages, or 0. */
     uint64_t key_hash;      /* Only queues with order by key record it. */
     uint64_t affinity_hash; /* The key hash of messages that were last leased under key affinity. */
-    /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
-     * time of a delayed message that has not been delivered yet, or with `is_visibility`, the time at which a
-     * message without further attempts departs. Under RULE_REDELIVERS_IN_ORDER, the rank of a returned
-     * message. */
+    /* When the state ends or, for a moving message, when it began. Leased: the deadline, or 0. Delayed: the
+     * end of the wait. Ready: 0, unless `duration_ms` is set, as for a message without further attempts that
+     * departs then. */
     int64_t time_ms;
+    /* Ready: the place among the ranges of its level, lowest first (leader/ranks.h). In `assignments`: the
+     * order of use (leader/affinity.c). */
+    int64_t rank;
     /* The original length of the lease or the back-off. Moving: the wait that remained at the departure. */
     int64_t duration_ms;
     /* Leased: the holder. Otherwise the holder whose settlement ended the last lease, which distinguishes the
@@ -84,11 +86,12 @@ enum range_order {
     RANGES_BY_KEY,        /* Those with a key hash. */
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
     RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
+    RANGES_BY_USE,        /* Leased ones that have a rank, by that. Only assignments have both. */
     RANGES_RELOCATED,     /* Relocated ones, by the offset of their records. */
     RANGES_BY_AFFINITY,   /* Leased and delayed ones with an affinity hash, by that hash and their state. */
     RANGES_BY_WORKER,     /* Those with a worker. */
     RANGES_BY_HOLDER,     /* Leased ones. */
-    RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
+    RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and rank. */
     RANGES_RETURNED, /* Ready ones that only the visibility timeouts of later ranges of their key block. */
     RANGES_MOVING,   /* The waiting ones come last. */
     RANGE_ORDERS,

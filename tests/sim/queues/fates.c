@@ -484,7 +484,7 @@ static void put_back(struct queue_model *q, int64_t offset, const struct range *
         replay_fail(q, offset, "goes from %u to %u deliveries", c->deliveries, range->deliveries);
     if (c->fate != MESSAGE_READY)
         c->turn = range->deliveries > 0 && !is_unsent && c->fate != MESSAGE_MOVING
-                      ? ++q->returns + (range->time_ms >= RANK_BACK ? (uint64_t)RANK_BACK : 0)
+                      ? ++q->returns + (rank_is_back(range) ? (uint64_t)RANK_BACK : 0)
                       : 0;
     count(q, "queue_leases_unsent", is_unsent);
     if (c->fate == MESSAGE_LEASED && range->state == MESSAGE_DELAYED)
@@ -498,6 +498,7 @@ static void keep_offset(struct queue_model *q, int64_t offset)
     struct copy *c = replay_copy(q, offset);
     c->fate = MESSAGE_DELAYED;
     c->time_ms = replay_record(q->log, offset)->facts.due_ms;
+    c->rank = 0;
     c->is_being_relocated = true;
     replay_copy(q, offset + c->relocated_by)->fate = FATE_SETTLED;
     count(q, "queue_delayed_offsets_kept", true);
@@ -542,7 +543,7 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
         replay_fail(q, offset, "refers to the record of another message");
     if (c->is_being_relocated) {
         if ((int)range->state != c->fate || range->deliveries != c->deliveries ||
-            range->failures != c->failures || range->time_ms != c->time_ms)
+            range->failures != c->failures || range->time_ms != c->time_ms || range->rank != c->rank)
             replay_fail(q, offset, "changes its state in a relocation");
         c->is_being_relocated = false;
         return;
@@ -576,6 +577,7 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     c->failures = range->failures;
     c->holder = range->holder;
     c->time_ms = range->time_ms;
+    c->rank = range->rank;
     /* A lease from before the affinity gets its hash later, and holds its key from then on. */
     q->had_affinity |= range->affinity_hash != 0;
 }

@@ -45,7 +45,7 @@ struct copy {
     int fate;
     uint32_t deliveries, failures;
     struct holder_id holder;
-    int64_t time_ms, relocated_by, reopened_ms; /* As in struct range. */
+    int64_t time_ms, rank, relocated_by, reopened_ms; /* As in struct range. */
     bool is_being_relocated;                    /* Its copy is committed, and the tied entry is next. */
     uint64_t relocated_at; /* The index at which it was carried out of the backlog, or 0. */
     uint64_t turn;         /* Of a ready message: the queue's `returns` after its return, or 0. */
