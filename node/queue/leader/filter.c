@@ -42,15 +42,11 @@ struct filter {
     struct shown_position origin;
 };
 
-int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, char *message,
-                  size_t message_size)
+int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, struct error *error)
 {
-    struct error error;
     struct filter f = {0};
-    int status = text != NULL && *text != '\0'
-                     ? error_to_buffer(selector_compile_as(syntax, text, &f.selector, &error), &error,
-                                       message, message_size)
-                     : 0;
+    bool has_text = text != NULL && *text != '\0';
+    int status = has_text ? selector_compile_as(syntax, text, &f.selector, error) : 0;
     *filter = status == 0 && f.selector != NULL ? memory_dup(&f, sizeof(f)) : NULL;
     return status;
 }

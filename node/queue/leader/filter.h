@@ -6,14 +6,14 @@
 #include "node/queue/leader/leader.h"
 #include "node/selector/positioned.h"
 #include "node/selector/selector.h"
+#include "proto/error.h"
 #include "proto/queue/subjects.h"
 
 struct filter;
 
 /* Has the results of selector_compile. An empty or NULL text gives the filter NULL, which all functions
  * accept, and which matches every record. */
-int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, char *message,
-                  size_t message_size);
+int filter_create(enum selector_syntax syntax, const char *text, struct filter **filter, struct error *error);
 /* Sets the position under which clients see offset 0 of the log. It must precede the first evaluation. */
 void filter_set_origin(struct filter *f, const struct shown_position *origin);
 /* May be called while a worker is busy for the filter. */

@@ -529,12 +529,12 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
 {
     struct holders *hs = q->holders;
     const char *reason = NULL;
-    char message[200];
+    struct error error;
     struct search *search = NULL;
     int status = check_attach(q, h, attach, &reason);
-    if (status == 0 && (status = search_acquire(q, attach->selector, attach->selector_syntax, &search,
-                                                message, sizeof(message))) != 0)
-        reason = message;
+    if (status == 0 &&
+        (status = search_acquire(q, attach->selector, attach->selector_syntax, &search, &error)) != 0)
+        reason = error_describe(&error);
     if (status != 0) {
         respond(q, from, status, reason);
         return;

@@ -103,19 +103,22 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     }
     struct leader *l = q->leader;
     struct leader_scan *scan = NULL;
-    char message[160] = "";
-    int status =
-        limit_admits(q->leader->log->env, LIMIT_QUEUE_REQUESTS, q->request_count + 1) ? 0 : ERR_OVERLOADED;
-    if (status != 0)
-        limit_format(q->leader->log->env, LIMIT_QUEUE_REQUESTS, message, sizeof(message));
-    if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
-        status = scan_create(frame->scan, &scan, message, sizeof(message));
-    if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)
+    struct error error;
+    error_clear(&error);
+    int status = 0;
+    if (!limit_admits(l->log->env, LIMIT_QUEUE_REQUESTS, q->request_count + 1)) {
+        status = error_set_code(&error, ERR_OVERLOADED);
+        limit_format(l->log->env, LIMIT_QUEUE_REQUESTS, error.message, sizeof error.message);
+    } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN) {
+        status = scan_create(frame->scan, &scan, &error);
+    } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE) {
         status = note_use(q, frame->describe);
+    }
     if (status != 0) {
-        outputs_push_result(&l->outputs, from, status, message);
+        outputs_push_result(&l->outputs, from, status, error.message);
         return;
     }
+
     struct leader_request *r = memory_alloc(sizeof(*r));
     *r = (struct leader_request){.from = *from,
                                  .kind = frame->body_case,

@@ -39,19 +39,17 @@ static bool has_valid_edit(const Flotilla__QueueScan *request)
     return is_valid;
 }
 
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message,
-                size_t message_size)
+int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, struct error *error)
 {
     bool is_redrive = request->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if ((unsigned)request->action > FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || request->from_offset < 0 ||
         request->end_offset < 0 || (is_redrive && request->target_queue_id == 0) ||
-        strlen(request->dead_queue) > QUEUE_NAME_MAX ||
-        (request->edited.len > 0 && !has_valid_edit(request))) {
-        snprintf(message, message_size, "the scan has an invalid action, offset, queue or edit");
-        return ERR_INVALID_ARGUMENT;
-    }
+        strlen(request->dead_queue) > QUEUE_NAME_MAX || (request->edited.len > 0 && !has_valid_edit(request)))
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the scan has an invalid action, offset, queue or edit");
+
     struct filter *filter;
-    int status = filter_create(SELECTOR_FILTER, request->selector, &filter, message, message_size);
+    int status = filter_create(SELECTOR_FILTER, request->selector, &filter, error);
     if (status != 0)
         return status;
     size_t name_size = strlen(request->dead_queue) + 1;

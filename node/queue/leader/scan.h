@@ -4,12 +4,12 @@
 #define QUEUE_LEADER_SCAN_H
 
 #include "node/queue/leader/served_queue.h"
+#include "proto/error.h"
 
 struct leader_scan;
 
-/* Returns 0, or ERR_INVALID_ARGUMENT or ERR_INVALID_SELECTOR with a `message`. */
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, char *message,
-                size_t message_size);
+/* Returns 0, ERR_INVALID_ARGUMENT or ERR_INVALID_SELECTOR. */
+int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, struct error *error);
 bool scan_only_reads(const struct leader_scan *scan);
 /* Returns the offset from which the scan reads settled messages too, or INT64_MAX. */
 int64_t scan_settled_offset(const struct leader_scan *scan);

@@ -204,11 +204,13 @@ void searches_destroy(struct served_queue *q)
 static int compare_selector(const void *key, const void *item)
 {
     const struct search *a = key, *b = item;
-    return a->syntax != b->syntax ? (a->syntax < b->syntax ? -1 : 1) : strcmp(a->text, b->text);
+    if (a->syntax != b->syntax)
+        return a->syntax < b->syntax ? -1 : 1;
+    return strcmp(a->text, b->text);
 }
 
 int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
-                   struct search **search, char *message, size_t message_size)
+                   struct search **search, struct error *error)
 {
     struct searches *all = q->searches;
     struct search new = {.syntax = syntax, .text = (char *)selector};
@@ -216,7 +218,7 @@ int search_acquire(struct served_queue *q, const char *selector, enum selector_s
                            ? &all->plain
                            : sorted_set_find(&all->selective, &new, compare_selector);
     if (s == NULL) {
-        int status = filter_create(syntax, selector, &new.filter, message, message_size);
+        int status = filter_create(syntax, selector, &new.filter, error);
         if (status != 0)
             return status;
         filter_set_origin(new.filter, &(struct shown_position){q->id, q->leader->log->partition,

@@ -8,6 +8,7 @@
 
 #include "node/queue/leader/backlog.h"
 #include "node/selector/selector.h"
+#include "proto/error.h"
 
 struct holder;
 struct search;
@@ -17,7 +18,7 @@ void searches_destroy(struct served_queue *q); /* Also frees the searches that a
 
 /* Returns 0 and a reference, or ERR_INVALID_SELECTOR. The selector may be NULL or empty. */
 int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
-                   struct search **search, char *message, size_t message_size);
+                   struct search **search, struct error *error);
 /* Drops the holder's reference, if it has one. */
 void search_release(struct served_queue *q, struct holder *h);
 /* Returns a hash of the selector that is the same on every node, or 0 without one. */

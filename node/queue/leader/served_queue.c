@@ -148,12 +148,13 @@ void served_queue_choose_index(struct served_queue *q)
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
 {
     struct filter *filter;
-    char message[160], quoted[200];
+    struct error error;
+    char quoted[200];
     const char *text = l->log->is_private ? NULL : meta->settings.filter;
-    if (filter_create(SELECTOR_FILTER, text, &filter, message, sizeof(message)) != 0) {
+    if (filter_create(SELECTOR_FILTER, text, &filter, &error) != 0) {
         LOG(l->replica->runtime->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
             "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
-            logger_quote(quoted, sizeof(quoted), message));
+            logger_quote(quoted, sizeof(quoted), error_describe(&error)));
         return NULL;
     }
     const struct queue_state *state = queue_table_find(&l->plan.ahead, meta->id);

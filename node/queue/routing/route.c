@@ -255,61 +255,55 @@ void route_close(struct route_result *route)
 /* ---- reasons ---- */
 
 int route_explain(const struct route_request *r, const struct route_target *target,
-                  const struct topic_meta *topic, char *text, size_t size)
+                  const struct topic_meta *topic, struct error *error)
 {
+    const int code = route_rules[target->rule].error;
     const struct queue_meta *q = target->queue;
     if (q != NULL && q->storage == QUEUE_STREAM)
         topic = metadata_topic_by_id(r->metadata, q->topic_id);
+
     switch (target->rule) {
     case ROUTE_DECIDED:
-        snprintf(text, size,
-                 "the subscriber's filters and bindings cost too much for this message; use fewer or simpler "
-                 "ones");
-        break;
+        return error_set(
+            error, code,
+            "the subscriber's filters and bindings cost too much for this message; use fewer or simpler "
+            "ones");
     case ROUTE_POLICY:
-        snprintf(text, size, "the Policy %sof queue '%s' denies the right to write",
-                 r->origin == FROM_PUBLISHER ? "" : "or RedriveAllowPolicy ", q->name);
-        break;
+        return error_set(error, code, "the Policy %sof queue '%s' denies the right to write",
+                         r->origin == FROM_PUBLISHER ? "" : "or RedriveAllowPolicy ", q->name);
     case ROUTE_INBOX:
-        snprintf(text, size, "queue '%s' has no inbox yet", q->name);
-        break;
+        return error_set(error, code, "queue '%s' has no inbox yet", q->name);
     case ROUTE_INBOX_ORDER:
-        snprintf(
-            text, size,
+        return error_set(
+            error, code,
             "queue '%s' keeps the order of keys in its topic '%s'; publish messages with a key to that topic",
             q->name, q->settings.topic);
-        break;
     case ROUTE_INTERNAL_TOPIC:
-        snprintf(text, size, "only the nodes write to the internal topic '%s'", topic->name);
-        break;
+        return error_set(error, code, "only the nodes write to the internal topic '%s'", topic->name);
     case ROUTE_COMPACTION_KEY:
-        snprintf(text, size, "the message needs a key for the compacted topic '%s'", topic->name);
-        break;
+        return error_set(error, code, "the message needs a key for the compacted topic '%s'", topic->name);
     case ROUTE_NO_DELAY:
-        snprintf(text, size, "queue '%s' is %s, so it does not accept delayed messages", q->name,
-                 q->storage == QUEUE_STREAM ? "a stream" : "ordered by key");
-        break;
+        return error_set(error, code, "queue '%s' is %s, so it does not accept delayed messages", q->name,
+                         q->storage == QUEUE_STREAM ? "a stream" : "ordered by key");
     case ROUTE_BODY_BYTES:
-        snprintf(text, size, "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'",
-                 r->record->value_size, q->settings.max_message_bytes, q->name);
-        break;
+        return error_set(error, code,
+                         "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'",
+                         r->record->value_size, q->settings.max_message_bytes, q->name);
     case ROUTE_BATCH_BYTES:
-        snprintf(text, size, "a message of %zu bytes is over max.message.bytes=%zu of topic '%s'",
-                 BATCH_HEADER_SIZE + r->size, (size_t)topic->config.max_message_bytes, topic->name);
-        break;
+        return error_set(error, code, "a message of %zu bytes is over max.message.bytes=%zu of topic '%s'",
+                         BATCH_HEADER_SIZE + r->size, (size_t)topic->config.max_message_bytes, topic->name);
     case ROUTE_RETENTION_BYTES:
-        snprintf(text, size, "the message exceeds retention.bytes of topic '%s'", topic->name);
-        break;
+        return error_set(error, code, "the message exceeds retention.bytes of topic '%s'", topic->name);
     case ROUTE_DEDUP:
-        snprintf(text, size,
-                 "stream '%s' cannot check the message's duplicate id; set dedup.window.ms on its topic",
-                 q->name);
-        break;
+        return error_set(
+            error, code,
+            "stream '%s' cannot check the message's duplicate id; set dedup.window.ms on its topic", q->name);
     case ROUTE_NO_RULE:
     case ROUTE_QUEUE_DELAY:
     case ROUTE_CONTRACT:
     case ROUTE_RULES:
-        ASSERT(false); /* No target has these as its reason. */
+        break;
     }
-    return route_rules[target->rule].error;
+    ASSERT(false); /* No target has these as its reason. */
+    return code;
 }

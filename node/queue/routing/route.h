@@ -9,6 +9,7 @@
 
 #include "node/base/buf.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "proto/error.h"
 #include "proto/queue/obstacle.h"
 
 struct env;
@@ -118,9 +119,9 @@ struct route_target route_to_queue(const struct route_request *request, const st
                                    int64_t exchange_delay_ms);
 struct route_target route_to_topic(const struct route_request *request, const struct topic_meta *topic);
 
-/* Writes why a target does not accept the message, and returns the error for a publisher. `topic` is that of
- * route_to_topic, or NULL. */
+/* Returns the error for a publisher, which explains why the target does not accept the message. `topic` is
+ * that of route_to_topic, or NULL. */
 int route_explain(const struct route_request *request, const struct route_target *target,
-                  const struct topic_meta *topic, char *text, size_t size);
+                  const struct topic_meta *topic, struct error *error);
 
 #endif

@@ -42,7 +42,7 @@ struct fifo_claim {
     struct cluster_op creation;
     struct append_req append;
     struct append_outcome outcome;
-    char error[256];
+    struct error *failure; /* NULL unless the append has failed. */
 
     struct inspect_req scan;
     char selector[128];
@@ -59,6 +59,7 @@ static bool resume(struct fifo_claim *c)
         return true;
     bytes_close(&c->value);
     bytes_close(&c->found);
+    free(c->failure);
     free(c);
     return false;
 }
@@ -296,8 +297,8 @@ static void handle_outcome(struct env_task *task)
 {
     struct fifo_claim *c = container_of(task, struct fifo_claim, step);
     const struct append_outcome *o = &c->outcome;
-    if (o->status != 0)
-        fail(c, o->status, c->error);
+    if (c->failure != NULL)
+        fail(c, c->failure->code, error_describe(c->failure));
     else if (o->is_log_deleted || o->offset < 0)
         fail(c, ERR_NOT_READY, "");
     else
@@ -313,7 +314,10 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     c->outcome = *outcome;
     if (outcome->is_duplicate && env_sabotaged(c->service->env, SABOTAGE_FIFO_DUPLICATE_ROUTED))
         c->outcome.is_duplicate = false;
-    snprintf(c->error, sizeof c->error, "%s", outcome->text);
+    if (outcome->status != 0) {
+        c->failure = memory_alloc(sizeof *c->failure);
+        (void)error_set(c->failure, outcome->status, "%s", outcome->text);
+    }
     env_defer(c->service->env, &c->step, handle_outcome);
 }
 

@@ -23,9 +23,8 @@ int attempt_reject(struct placement_attempt *a, int status, const char *format, 
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(a->placer->error, sizeof a->placer->error, format, arguments);
+    (void)error_vset(&a->placer->error, status, format, arguments);
     va_end(arguments);
-    a->last_error = status;
     return status;
 }
 
@@ -445,7 +444,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
                  const char *vhost, const struct publication *publication,
                  const struct placement_history *history, struct placement *placement)
 {
-    *placement = (struct placement){.error = p->error,
+    *placement = (struct placement){.error = p->error.message,
                                     .session = session,
                                     .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
     struct placement_attempt a = {.placer = p,

@@ -1,5 +1,5 @@
 /* What the files of placement (placement.h) share. A function that returns an int returns 0, or an error
- * whose text it has written to the placer. */
+ * that it has stored in the placer. */
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 
@@ -12,7 +12,7 @@ struct placer {
     struct route_result route;
     struct fan_out *fan_out;
     struct bytes headers;   /* An array of struct record_header. */
-    struct bytes admitted;  /* Likewise. */
+    struct bytes admitted;  /* An array of struct record_header. */
     struct bytes bcc;       /* The value of HEADER_BCC. */
     struct bytes keys;      /* An array of pointers to the routing keys. */
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
@@ -22,7 +22,7 @@ struct placer {
     char due[24], expires[24], ttl[24], delayed_until[24];
     struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
     struct bytes copy_headers;
-    char error[1024];
+    struct error error; /* Of the last rejection or decline. */
 
     uint32_t sticky;
     size_t sticky_bytes;
@@ -42,7 +42,7 @@ struct placement_attempt {
     struct placement *placement;
     bool is_imported;              /* See HEADER_IMPORT. */
     int64_t exchange_delay_ms;     /* Of the subscription that is being added. */
-    int last_error, first_decline; /* The statuses for the placer's error, and for its first reason. */
+    int first_decline;             /* The error code that belongs to the placer's first reason. */
 };
 
 static inline bool is_named(const struct record_header *header, const char *name)
@@ -76,7 +76,8 @@ int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *t
 int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner);
 /* Adds the queue's target and contract, unless the verdict is a rejection. */
 int attempt_add_target(struct placement_attempt *a, const struct route_target *routed);
-/* Likewise for a queue that routing has not found. The caller has checked its policies. */
+/* Works like attempt_add_target for a queue that routing has not found. The caller has checked its policies.
+ */
 int attempt_add_queue(struct placement_attempt *a, const struct queue_meta *q);
 
 /* ---- placement_subscribers.c ---- */

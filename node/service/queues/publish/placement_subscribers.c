@@ -34,13 +34,14 @@ void attempt_decline(struct placement_attempt *a, const struct queue_meta *q)
     struct placement *placement = a->placement;
     if (placement->decline_count == 0) {
         p->declines.size = p->reasons.size = 0;
-        a->first_decline = a->last_error;
+        a->first_decline = p->error.code;
     }
     struct decline decline = {
         q->id, p->reasons.size > 0 ? placement->declines[placement->decline_count - 1].reason : 0};
-    if (p->reasons.size == 0 || strcmp((const char *)p->reasons.data + decline.reason, p->error) != 0) {
+    if (p->reasons.size == 0 ||
+        strcmp((const char *)p->reasons.data + decline.reason, p->error.message) != 0) {
         decline.reason = p->reasons.size;
-        bytes_append(&p->reasons, p->error, strlen(p->error) + 1);
+        bytes_append(&p->reasons, p->error.message, strlen(p->error.message) + 1);
     }
     bytes_append(&p->declines, &decline, sizeof decline);
     placement->declines = (const struct decline *)p->declines.data;

@@ -25,8 +25,7 @@ uint32_t attempt_spread(void *attempt)
 int attempt_explain(struct placement_attempt *a, const struct route_target *routed,
                     const struct topic_meta *topic)
 {
-    return a->last_error =
-               route_explain(&a->request, routed, topic, a->placer->error, sizeof a->placer->error);
+    return route_explain(&a->request, routed, topic, &a->placer->error);
 }
 
 int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *topic,
@@ -39,10 +38,12 @@ int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *t
         return attempt_reject(
             a, ERR_INVALID_ARGUMENT,
             "a topic checks neither ids nor conditions within a transaction; send the message outside it");
-    a->last_error = admission_authorize_subjects(a->session, topic, &a->placement->record,
-                                                 a->publication->topic.is_captured, a->placer->error,
-                                                 sizeof a->placer->error);
-    return a->last_error;
+
+    struct error *error = &a->placer->error;
+    error->code = admission_authorize_subjects(a->session, topic, &a->placement->record,
+                                               a->publication->topic.is_captured, error->message,
+                                               sizeof error->message);
+    return error->code;
 }
 
 int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner)

@@ -65,7 +65,7 @@ struct sequencer {
     bool is_repeated;   /* They have been sent more than once. */
     bool knows_end, is_open, has_written;
     int status; /* The error that has stopped the sequencer. */
-    char message[256];
+    struct error *failure; /* Explains it. NULL while `status` is 0. */
     bool is_reporting, is_destroyed;
     char topic[];
 };
@@ -77,11 +77,17 @@ static void advance_soon(struct sequencer *s)
     env_defer(s->client.router->env, &s->advance, on_advance);
 }
 
+static const char *failure_text(const struct sequencer *s)
+{
+    return s->failure != NULL ? error_describe(s->failure) : "";
+}
+
 static void stop(struct sequencer *s, int status, const char *message)
 {
     if (s->status == 0) {
         s->status = status;
-        snprintf(s->message, sizeof s->message, "%s", message);
+        s->failure = memory_alloc(sizeof *s->failure);
+        (void)error_set(s->failure, status, "%s", message);
     }
     log_request_stop(&s->client, &s->request);
     name_claim_release(&s->claim);
@@ -404,7 +410,7 @@ static bool report_group(struct sequencer *s)
     if (!g->is_done) {
         result.has_stopped = s->status != 0;
         result.status = result.has_stopped ? s->status : g->status;
-        result.message = result.has_stopped ? s->message : g->message;
+        result.message = result.has_stopped ? failure_text(s) : g->message;
     }
     s->options.completed(s->options.data, &result);
     free_group(s, g);
@@ -419,6 +425,7 @@ static void free_sequencer(struct sequencer *s)
     env_task_stop(env, &s->advance);
     env_timer_stop(env, &s->poll);
     log_client_close(&s->client);
+    free(s->failure);
     free(s);
 }
 
@@ -450,7 +457,8 @@ static void on_advance(struct env_task *task)
     s->is_reporting = true;
     if (!s->is_open && (s->knows_end || s->status != 0)) {
         s->is_open = true;
-        s->options.opened(s->options.data, s->status, s->message, s->is_strict ? s->last_id : -1, s->ticket);
+        s->options.opened(s->options.data, s->status, failure_text(s), s->is_strict ? s->last_id : -1,
+                          s->ticket);
     }
     while (!s->is_destroyed && report_group(s))
         ;
@@ -569,12 +577,13 @@ bool sequencer_add(struct sequencer *s, const struct record *record, size_t own_
     if (g->size > s->max_batch_bytes && sequencer_topic(s) != NULL) /* The limit may have been raised. */
         s->max_batch_bytes = sequencer_topic(s)->config.max_message_bytes;
     if (g->size > s->max_batch_bytes) {
-        char message[400];
-        snprintf(message, sizeof message,
-                 "the message or batch is over max.message.bytes=%zu of topic '%s'; send less, or raise that "
-                 "setting",
-                 s->max_batch_bytes, s->topic);
-        fail_group(g, ERR_TOO_LARGE, message);
+        struct error error;
+        (void)error_set(
+            &error, ERR_TOO_LARGE,
+            "the message or batch is over max.message.bytes=%zu of topic '%s'; send less, or raise that "
+            "setting",
+            s->max_batch_bytes, s->topic);
+        fail_group(g, error.code, error.message);
     }
     if (g->status != 0)
         return false;

@@ -117,13 +117,13 @@ static bool has_effect(struct probe *p, enum route_rule rule)
     case ROUTE_RULES:
         fail();
     }
-    char text[256] = "";
+    struct error error = {0};
     const struct route_target t =
         q != NULL ? route_to_queue(&p->request, q, 0) : route_to_topic(&p->request, &p->topic);
     if (t.verdict == ROUTE_ACCEPT)
         return false;
     assert_int_equal(t.rule, rule);
-    assert_true(route_explain(&p->request, &t, &p->topic, text, sizeof text) < 0 && text[0] != '\0');
+    assert_true(route_explain(&p->request, &t, &p->topic, &error) < 0 && error.message[0] != '\0');
     assert_int_not_equal(route_rules[rule].obstacle, OBSTACLE_NONE);
     return true;
 }
