@@ -1,5 +1,6 @@
 /* The write path of the queue engine's leader: it checks the ids of a router's append, passes the batch to
  * the log, screens it just before its proposal, and sends the result. */
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/queue/engine_internal.h"
 #include "node/queue/leader/fence.h"
@@ -46,6 +47,7 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
     }
     engine_send_result(e, &a->from, &result);
 
+    ASSERT(a->number > e->replica.appends_completed);
     list_remove(&a->node);
     if (e->screened == a)
         e->screened = NULL;
@@ -221,6 +223,8 @@ void appends_batch_proposed(void *data, const struct batch_header *header, const
 {
     struct queue_engine *e = data;
     struct queue_replica *r = &e->replica;
+    ASSERT(!e->leads || header->base_offset >= r->proposed_end);
+
     if (batch_is_transactional(header) || batch_is_thinned(header)) /* Only a read reveals its holes. */
         r->undecided_end = batch_next_offset(header);
     else if (header->base_offset > r->proposed_end) /* The term began with an open transaction. */

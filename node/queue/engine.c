@@ -165,6 +165,7 @@ static void on_add_kept(void *data, struct kept_entries *kept)
 
 static void count_ranges(struct queue_replica *r)
 {
+    ASSERT(*r->runtime->ranges >= r->counted_ranges);
     *r->runtime->ranges -= r->counted_ranges;
     r->counted_ranges = queue_table_ranges(&r->committed);
     *r->runtime->ranges += r->counted_ranges;
@@ -192,6 +193,13 @@ static int execute_entry(struct queue_engine *e, const struct state_entry *entry
     return 0;
 }
 
+/* An entry that was applied twice would settle or deliver its messages twice. */
+static void note_applied(struct queue_engine *e, uint64_t index)
+{
+    ASSERT(index > e->applied_index);
+    e->applied_index = index;
+}
+
 static void discard_tied(struct queue_engine *e)
 {
     bytes_close(&e->tied);
@@ -214,7 +222,7 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
     int status = has_ids ? 0 : state_entry_decode(bytes, size, &entry);
     if (status != 0)
         return status;
-    e->applied_index = index;
+    note_applied(e, index);
     discard_tied(e);
     if (has_ids) {
         /* A chunk does not fit after a lost one. Its ids stay in memory, and a leader seals them again. */
@@ -243,7 +251,7 @@ static int on_batch_applied(void *data, uint64_t index, const struct batch_heade
                             const struct slice *batch)
 {
     struct queue_engine *e = data;
-    e->applied_index = index;
+    note_applied(e, index);
     FOR_EACH_DEDUP (d, e)
         dedup_apply_batch(*d, index, header, batch->data);
     if (e->replica.index != NULL)
@@ -444,6 +452,8 @@ static int64_t current_dedup_window_ms(void *data, enum id_kind kind)
 static void on_leading(void *data, bool leads, uint64_t term)
 {
     struct queue_engine *e = data;
+    ASSERT(leads != e->leads && (e->leads || e->leader == NULL));
+
     e->leads = leads;
     e->term = term;
     e->screened = NULL;

@@ -1,5 +1,6 @@
 #include "node/queue/dedup/dedup.h"
 
+#include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
@@ -527,6 +528,8 @@ struct dedup *dedup_create(struct queue_log *log, enum id_kind kind, struct logg
 
 void dedup_destroy(struct dedup *d)
 {
+    ASSERT(!d->leads && list_empty(&d->held_keys));
+
     if (d->index != NULL)
         id_index_destroy(d->index);
     limit_report(d->log->env, LIMIT_IDS_IN_MEMORY, d, 0);

@@ -1,4 +1,5 @@
 #include "node/queue/leader/holders.h"
+#include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/queue/leader/affinity.h"
 #include "node/queue/leader/inactivity.h"
@@ -108,6 +109,7 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
     holder_update(q, h);
     if (!h->is_consumer)
         return;
+    ASSERT(h->is_attached && hs->consumers > 0);
     h->is_consumer = false;
     hs->consumers--;
 }
@@ -140,6 +142,8 @@ static bool has_ended(const struct served_queue *q, const struct holder *h)
 
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
 {
+    ASSERT(!h->is_attached && list_empty(&h->in_grace));
+
     /* The death of a process may have been reported before this replica led. The next pass then removes its
      * holders. */
     if (has_ended(q, h)) {
@@ -220,6 +224,8 @@ void holders_destroy(struct served_queue *q, int error)
         if (was_attached)
             send_detached(q, &to, error);
     }
+
+    ASSERT(hs->consumers == 0 && list_empty(&hs->in_grace) && list_empty(&hs->resending));
     sorted_set_clear(&hs->all, free);
     limit_report(q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, 0);
     breaker_reset(&hs->breaker);
@@ -419,6 +425,8 @@ static void reconcile(struct served_queue *q, struct holder *h, const Flotilla__
 
 static void become_consumer(struct served_queue *q, struct holder *h)
 {
+    ASSERT(h->is_attached && !h->is_consumer);
+
     h->is_consumer = true;
     q->holders->consumers++;
     q->holders->attached_ns = now_ns(q);

@@ -1,4 +1,5 @@
 #include "node/queue/leader/leader.h"
+#include "node/base/assert.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/activity.h"
@@ -392,6 +393,8 @@ static void destroy_queue(void *q)
 
 void leader_destroy(struct leader *l)
 {
+    ASSERT(!l->is_planning); /* The log never reports a stop from inside a proposal. */
+
     note_stats_changed(l);
     env_timer_stop(l->log->env, &l->time_wait);
     l->plan.observer = NULL; /* It searches the queues. */
@@ -677,7 +680,7 @@ void leader_retention_changed(struct leader *l)
 
 void leader_entry_committed(struct leader *l)
 {
-    l->plan.committed++;
+    plan_note_commit(&l->plan);
     outputs_flush(&l->outputs);
     leader_wake(l);
 }

@@ -1,4 +1,5 @@
 #include "node/queue/leader/outputs.h"
+#include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
@@ -393,6 +394,9 @@ void outputs_push_result(struct outputs *outputs, const struct recipient *to, in
 
 static void send_queued(struct outputs *outputs, struct output *o)
 {
+    ASSERT(o->payload_bytes <= outputs->payload_bytes &&
+           outputs->payload_bytes <= outputs->runtime->transit->bytes);
+
     list_remove(&o->node);
     outputs->payload_bytes -= o->payload_bytes;
     outputs->runtime->transit->bytes -= o->payload_bytes;

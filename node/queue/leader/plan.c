@@ -81,6 +81,13 @@ void plan_checkpoint(struct queue_plan *p)
         seal(p);
 }
 
+/* Counting an entry of another origin would release deliveries whose leases are not committed. */
+void plan_note_commit(struct queue_plan *p)
+{
+    ASSERT(p->committed < p->sealed);
+    p->committed++;
+}
+
 uint64_t plan_position(const struct queue_plan *p)
 {
     return p->sealed + (unsealed_bytes(p) > 0);

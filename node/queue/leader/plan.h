@@ -12,7 +12,7 @@
 
 struct queue_plan {
     struct queue_table ahead; /* Read-only. */
-    uint64_t committed;       /* Public: number of the last committed entry. */
+    uint64_t committed;       /* Read-only: number of the last committed entry. */
     bool is_urgent;           /* Public: set by plan_require, and cleared by plan_propose. */
     uint64_t required;        /* Read-only: the position at the last plan_require. */
     /* Public: unless it is NULL, it sees each operation before that takes effect, and may add others. It
@@ -35,6 +35,8 @@ void plan_add_mover_operations(struct queue_plan *p, const void *operations, siz
 /* Marks a point at which the state is consistent, so that a large entry can end here. At most 768 KiB may be
  * added between two such points. */
 void plan_checkpoint(struct queue_plan *p);
+/* Reports that the next entry of this term is committed. */
+void plan_note_commit(struct queue_plan *p);
 /* Returns the number of the entry whose commit covers all operations so far. */
 uint64_t plan_position(const struct queue_plan *p);
 /* Returns the number of the entry that the next operation will join. */

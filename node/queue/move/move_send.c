@@ -148,6 +148,8 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
     struct target_progress *p = &target->progress;
     p->sent_to = leader;
     p->sent_sequence = move.first_sequence + (uint64_t)builder->count - 1;
+    /* A successor could give the number of an uncommitted leg to another message. */
+    ASSERT(p->sent_sequence <= move_table_target(&m->committed, target->log_id)->last_sequence);
     p->attempts++;
     p->retry_ms = retry_time(m, p, RESPONSE_TIMEOUT_MS);
 

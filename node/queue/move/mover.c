@@ -132,6 +132,8 @@ bool mover_is_at_run_limit(const struct mover *m)
 
 void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
 {
+    ASSERT(term > 0 && m->records == NULL && m->operations.size == 0);
+
     m->sequence_base = ((term < BASE_TERM_MAX ? term : BASE_TERM_MAX) - 1) << SEQUENCE_BITS_PER_TERM;
     m->records = records;
     move_table_snapshot(&m->committed, &m->operations);
@@ -398,6 +400,8 @@ static void on_timer(struct env_timer *timer)
 
 void mover_plan(struct mover *m)
 {
+    ASSERT(m->records != NULL); /* Only a leader plans. */
+
     finish_ended_moves(m);
     remove_deleted_busy_targets(m);
     reroute_deleted_lists(m);

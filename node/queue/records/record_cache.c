@@ -760,6 +760,7 @@ void record_cache_decode(struct record_cache *cache, const struct cached_record 
 void record_cache_add(struct record_cache *cache, const struct batch_header *header,
                       const struct slice *batch)
 {
+    ASSERT(!batch_is_transactional(header)); /* Its transaction may still abort. */
     insert(cache, header, batch);
 }
 

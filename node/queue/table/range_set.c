@@ -455,6 +455,7 @@ static struct range_node *copy_tree(struct range_node *node, enum range_order or
 
 void range_set_copy(struct range_set *to, const struct range_set *from)
 {
+    ASSERT(to->count == 0);
     *to = *from;
     for (enum range_order order = 0; order < RANGE_ORDERS; order++)
         to->roots[order] = copy_tree(from->roots[order], order);

@@ -517,6 +517,14 @@ static bool changes_backlog(const struct operation *op)
            op->type == OPERATION_SEEK || op->type == OPERATION_REWIND;
 }
 
+/* No operation breaks these, whatever its arguments are, so a corrupt entry cannot either. */
+static void check_state(const struct queue_state *q)
+{
+    ASSERT(q->floor <= q->lowest_next && q->lowest_next <= q->highest_next);
+    ASSERT(q->passed >= q->lowest_next);
+    ASSERT(q->span_count <= DEFERRED_SPANS_MAX && (q->span_count > 0 || q->deferred == 0));
+}
+
 static int execute(struct queue_table *t, const struct operation *op)
 {
     if (op->type == OPERATION_FENCE && op->queue_id == 0) {
@@ -533,7 +541,9 @@ static int execute(struct queue_table *t, const struct operation *op)
             t->highest_dropped = op->queue_id;
         return 0;
     }
+
     int status = change(q, op);
+    check_state(q);
     if (status == 0 && changes_backlog(op))
         q->backlog = (struct backlog_count){0};
     t->size_bytes += state_size_bytes(q);
@@ -727,6 +737,8 @@ void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
 /* Each election waits for a copy, so the open ranges are not inserted one by one. */
 void queue_table_copy(struct queue_table *to, const struct queue_table *from)
 {
+    ASSERT(to->queues.count == 0);
+
     struct bytes state = {0};
     snapshot_table(from, false, &state);
     int status = queue_table_apply(to, state.data, state.size, NULL, NULL);
