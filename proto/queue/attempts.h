@@ -40,7 +40,11 @@ static inline bool attempt_is_alone(int64_t max_attempts, uint32_t failures, boo
 static inline uint64_t attempt_patience_ms(uint64_t lease_ms)
 {
     enum { MIN_MS = 30 * 1000, MAX_MS = 5 * 60 * 1000 };
-    return lease_ms == 0 || lease_ms > MAX_MS ? MAX_MS : lease_ms < MIN_MS ? MIN_MS : lease_ms;
+    if (lease_ms == 0 || lease_ms > MAX_MS)
+        return MAX_MS;
+    if (lease_ms < MIN_MS)
+        return MIN_MS;
+    return lease_ms;
 }
 
 /* Returns true if a delivery uses no attempt when the cluster fails its transaction, which would happen again

@@ -375,9 +375,11 @@ uint64_t queue_settings_chosen_at_creation(const struct policy_subject *q)
 
 static const char *needs_backoff(const struct queue_settings *s)
 {
-    return s->backoff_on == BACKOFF_ON_NONE ? "has no effect with backoff-on=none; set backoff-on=failed too"
-           : s->backoff_min_ms == 0         ? "has no effect with a backoff-min of 0; set backoff-min too"
-                                            : NULL;
+    if (s->backoff_on == BACKOFF_ON_NONE)
+        return "has no effect with backoff-on=none; set backoff-on=failed too";
+    if (s->backoff_min_ms == 0)
+        return "has no effect with a backoff-min of 0; set backoff-min too";
+    return NULL;
 }
 
 static const char *needs_dead_letters(const struct queue_settings *s)

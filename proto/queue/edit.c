@@ -22,10 +22,13 @@ static bool parse_field(void *data, const char *name, size_t size, const char *v
     struct edit_entry *entry = data;
     if (equals(name, size, "time", strlen("time")))
         return field_parse_number(value, end, &entry->time_ms);
-    char *text = equals(name, size, "user", strlen("user"))     ? entry->user
-                 : equals(name, size, "queue", strlen("queue")) ? entry->queue
-                 : equals(name, size, "to", strlen("to"))       ? entry->target
-                                                                : NULL;
+    char *text = NULL;
+    if (equals(name, size, "user", strlen("user")))
+        text = entry->user;
+    else if (equals(name, size, "queue", strlen("queue")))
+        text = entry->queue;
+    else if (equals(name, size, "to", strlen("to")))
+        text = entry->target;
     return text == NULL || field_parse_text(value, end, text);
 }
 

@@ -34,12 +34,11 @@ static void describe_edit(const struct edit_entry *entry, const struct history_e
 {
     char parts[NAMED_PARTS_MAX * (HISTORY_PART_SIZE + 16) + 64] = " it", part[HISTORY_PART_SIZE];
     size_t count = event->replaced_count, size = 0;
-    for (size_t i = 0; i < count && i < NAMED_PARTS_MAX; i++)
-        size += (size_t)snprintf(parts + size, sizeof(parts) - size, "%s the %s",
-                                 i == 0           ? ""
-                                 : i + 1 == count ? " and"
-                                                  : ",",
+    for (size_t i = 0; i < count && i < NAMED_PARTS_MAX; i++) {
+        const char *separator = i + 1 == count ? " and" : ",";
+        size += (size_t)snprintf(parts + size, sizeof(parts) - size, "%s the %s", i > 0 ? separator : "",
                                  history_part(&event->replaced[i], part));
+    }
     if (count > NAMED_PARTS_MAX)
         snprintf(parts + size, sizeof(parts) - size, " and %zu more", count - NAMED_PARTS_MAX);
     snprintf(text, TEXT_SIZE, "%s%s edited%s in %s, and redrove it to %s.",

@@ -134,10 +134,13 @@ static void add_range(bits *set, unsigned low, unsigned high, bool ignores_case)
 /* Adds the class of an escape such as \d. Returns false if the letter names none. */
 static bool add_named_class(bits *set, char letter)
 {
-    const char *ranges = letter == 'd' || letter == 'D'   ? "09"
-                         : letter == 'w' || letter == 'W' ? "09AZ__az"
-                         : letter == 's' || letter == 'S' ? "\t\r  "
-                                                          : NULL;
+    const char *ranges = NULL;
+    if (letter == 'd' || letter == 'D')
+        ranges = "09";
+    else if (letter == 'w' || letter == 'W')
+        ranges = "09AZ__az";
+    else if (letter == 's' || letter == 'S')
+        ranges = "\t\r  ";
     bits named = {{0}};
     if (ranges == NULL)
         return false;
@@ -211,7 +214,14 @@ static unsigned parse_byte(struct parser *r)
     if (c == '\0')
         return fail(r, is_escaped ? "it ends with a backslash" : "] is missing");
     if (is_escaped && (is_letter((unsigned char)c) || is_digit(c))) {
-        c = c == 'n' ? '\n' : c == 'r' ? '\r' : c == 't' ? '\t' : '\0';
+        if (c == 'n')
+            c = '\n';
+        else if (c == 'r')
+            c = '\r';
+        else if (c == 't')
+            c = '\t';
+        else
+            c = '\0';
         if (c == '\0')
             return fail(r, "this escape is not supported");
     }
@@ -332,7 +342,12 @@ static unsigned parse_repetition(struct parser *r)
         .kind = REPEAT, .min = sign == '+', .max = sign == '?' ? 1 : UNBOUNDED, .first = (uint16_t)atom};
     if (sign == '{') {
         n.min = parse_count(r);
-        n.max = !accept(r, ",") ? n.min : *r->at == '}' ? UNBOUNDED : parse_count(r);
+        if (!accept(r, ","))
+            n.max = n.min;
+        else if (*r->at == '}')
+            n.max = UNBOUNDED;
+        else
+            n.max = parse_count(r);
         if (!accept(r, "}") || n.max < n.min)
             return fail(r, "the counts are invalid");
     }

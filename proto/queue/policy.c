@@ -236,12 +236,16 @@ enum queue_amqp_type policy_amqp_type(const struct policy_subject *q)
 {
     const char *setting = own_value(q, "amqp-type");
     struct amqp_value argument;
-    struct amqp_text type = setting != NULL                               ? amqp_text_of(setting)
-                            : find_argument(q, "x-queue-type", &argument) ? argument.bytes
-                                                                          : amqp_text_of("none");
-    return amqp_text_is(type, "classic")  ? AMQP_TYPE_CLASSIC
-           : amqp_text_is(type, "quorum") ? AMQP_TYPE_QUORUM
-                                          : AMQP_TYPE_NONE;
+    struct amqp_text type = amqp_text_of("none");
+    if (setting != NULL)
+        type = amqp_text_of(setting);
+    else if (find_argument(q, "x-queue-type", &argument))
+        type = argument.bytes;
+    if (amqp_text_is(type, "classic"))
+        return AMQP_TYPE_CLASSIC;
+    if (amqp_text_is(type, "quorum"))
+        return AMQP_TYPE_QUORUM;
+    return AMQP_TYPE_NONE;
 }
 
 enum policy_target policy_target_of(const struct policy_subject *q)
@@ -288,10 +292,13 @@ static const char *chosen_value(const struct policy_subject *q, const char *name
 static const char *chosen_destination(const struct policy_subject *q)
 {
     const char *chosen = chosen_value(q, "dead-letter");
-    return chosen != NULL                                 ? chosen
-           : own_value(q, "dead-letter-exchange") != NULL ? "exchange"
-           : own_value(q, "dead-letter-queue") != NULL    ? "queue"
-                                                          : NULL;
+    if (chosen != NULL)
+        return chosen;
+    if (own_value(q, "dead-letter-exchange") != NULL)
+        return "exchange";
+    if (own_value(q, "dead-letter-queue") != NULL)
+        return "queue";
+    return NULL;
 }
 
 /* ---- precedence ---- */

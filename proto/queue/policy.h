@@ -72,7 +72,7 @@ struct policy_subject {
     size_t declaration_size;
     bool is_only_compacted; /* A stream whose topic deletes nothing by age or size. */
     uint32_t rules;         /* See proto/management.h. */
-    const char *manager;    /* Likewise. */
+    const char *manager;    /* See proto/management.h. */
     uint64_t chosen;        /* See dependencies.h. */
     bool has_default_deadline; /* Without another value, consumer-timeout is 30m. */
 };

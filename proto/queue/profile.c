@@ -32,8 +32,10 @@ static unsigned decode(const struct management *m, const struct queue_settings *
         return JETSTREAM;
     if ((m->rules & RULE_FORGIVES_DISCONNECTS) != 0)
         return PULSAR;
+    if (s->amqp_type == AMQP_TYPE_CLASSIC)
+        return CLASSIC;
     if (s->amqp_type != AMQP_TYPE_NONE)
-        return s->amqp_type == AMQP_TYPE_CLASSIC ? CLASSIC : is_unlimited ? QUORUM_UNLIMITED : QUORUM;
+        return is_unlimited ? QUORUM_UNLIMITED : QUORUM;
     if (management_is_by(m, SQS_MANAGER))
         return SQS;
     if (management_is_by(m, SHARE_GROUP_MANAGER))

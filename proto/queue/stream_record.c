@@ -58,7 +58,11 @@ void stream_record_of(const struct record *record, const char *topic, struct str
             lines += record->headers[i].key_size + record->headers[i].value_size + LINE_OVERHEAD;
     out->rollup = lines > 0 ? rollup_of(message_header(record, HEADER_ROLLUP)) : ROLLUP_NONE;
     const struct record_header *raw = message_header(record, HEADER_NATS_BLOCK);
-    size_t block = raw != NULL ? raw->value_size : lines > 0 ? BLOCK_OVERHEAD + lines : 0;
+    size_t block = 0;
+    if (raw != NULL)
+        block = raw->value_size;
+    else if (lines > 0)
+        block = BLOCK_OVERHEAD + lines;
     block = max_size(block, least_block_size(record, out->subject_size));
     out->has_headers = block > 0;
     out->content_size = (uint32_t)(out->subject_size + record->value_size + block);

@@ -104,9 +104,12 @@ static void send_local(struct queue_link *link, const Flotilla__QueueFrame *fram
                      frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE;
     struct local_frame *f = memory_alloc(sizeof *f);
     f->packed = pack_frame(frame);
-    f->payload = count == 0                 ? slice_none()
-                 : count == 1 && !is_stored ? slice_ref(payload[0])
-                                            : concatenate(payload, count);
+    if (count == 0)
+        f->payload = slice_none();
+    else if (count == 1 && !is_stored)
+        f->payload = slice_ref(payload[0]);
+    else
+        f->payload = concatenate(payload, count);
     list_push(&link->local, &f->node);
     env_defer(link->env, &link->deliver_local, on_deliver_local);
 }

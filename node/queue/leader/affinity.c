@@ -299,10 +299,13 @@ static void record_member(struct served_queue *q, const struct holder *h)
 void affinity_update(struct served_queue *q)
 {
     struct holders *hs = q->holders;
-    enum key_affinity affinity = q->settings.key_affinity != KEY_AFFINITY_NONE ? q->settings.key_affinity
-                                 : hs->members[KEY_AFFINITY_BALANCED] > 0      ? KEY_AFFINITY_BALANCED
-                                 : hs->members[KEY_AFFINITY_STICKY] > 0        ? KEY_AFFINITY_STICKY
-                                                                               : KEY_AFFINITY_NONE;
+    enum key_affinity affinity = KEY_AFFINITY_NONE;
+    if (q->settings.key_affinity != KEY_AFFINITY_NONE)
+        affinity = q->settings.key_affinity;
+    else if (hs->members[KEY_AFFINITY_BALANCED] > 0)
+        affinity = KEY_AFFINITY_BALANCED;
+    else if (hs->members[KEY_AFFINITY_STICKY] > 0)
+        affinity = KEY_AFFINITY_STICKY;
     if (affinity == hs->affinity)
         return;
     hs->affinity = affinity;

@@ -562,7 +562,9 @@ static bool find_in_level(struct served_queue *q, unsigned level, enum purpose p
 {
     const struct range *ready = first_leasable(q, level);
     /* The backlog below this offset comes first. */
-    const int64_t end = ready == NULL ? INT64_MAX : rank_is_back(ready) ? (int64_t)ready->sequence_base : 0;
+    int64_t end = INT64_MAX;
+    if (ready != NULL)
+        end = rank_is_back(ready) ? (int64_t)ready->sequence_base : 0;
     if (q->state->next[level] < end && capacity_for(q, purpose) > 0) {
         if (ready == NULL && purpose == TO_LEASE && q->timer.is_behind) {
             await_timer(q);

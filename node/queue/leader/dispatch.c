@@ -278,9 +278,10 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
     if (!dispatch_check_rank(q, &h->waiter, credit, run))
         return 0;
     bool is_pull = credit == &h->poll.credit && !h->poll.is_prefetch;
-    uint64_t allowed = !h->isolates_attempts ? UINT64_MAX
-                       : is_pull             ? suspects_pull_allowance(q, credit, &run->range)
-                                             : suspects_holder_allowance(q, h, &run->range);
+    uint64_t allowed = UINT64_MAX;
+    if (h->isolates_attempts)
+        allowed = is_pull ? suspects_pull_allowance(q, credit, &run->range)
+                          : suspects_holder_allowance(q, h, &run->range);
     if (allowed == 0)
         return 0;
     const bool ends_key = run->record.facts.ends_key;

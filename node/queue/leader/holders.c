@@ -411,7 +411,9 @@ static void reconcile(struct served_queue *q, struct holder *h, const Flotilla__
         for (int64_t first = held->first, end; first < held->first + held->count; first = end) {
             const struct range *r = range_set_from(&q->state->open, first);
             bool is_open = r != NULL && r->first <= first;
-            end = min_i64(held->first + held->count, is_open ? r->end : r != NULL ? r->first : INT64_MAX);
+            end = held->first + held->count;
+            if (r != NULL)
+                end = min_i64(end, is_open ? r->end : r->first);
             if (is_open && r->state == MESSAGE_LEASED && r->deliveries == held->delivery &&
                 holder_id_compare(&r->holder, &h->id) == 0)
                 range_set_remove(&h->unsent, first, end);

@@ -219,7 +219,10 @@ void owner_choose(struct served_queue *q)
     record(q);
     if (is_same)
         return;
-    sm_move(&o->machine, best != NULL ? CHANGING : is_single ? VACANT : SHARED);
+    if (best != NULL)
+        sm_move(&o->machine, CHANGING);
+    else
+        sm_move(&o->machine, is_single ? VACANT : SHARED);
     if (timer_is_bypassed(q))
         served_queue_set_flag(q, QUEUE_IGNORED_DELAYS, true);
     searches_restart(q);

@@ -352,7 +352,8 @@ bool takes_serve(struct served_queue *q, struct line_waiter *w, struct run *run,
         const bool is_key_run = t->takes_key_runs && run->range.key_hash != 0;
         lease = dispatch_lease(q, &t->terms, &t->credit, t->result, run,
                                is_key_run ? allowed : min_u64(allowed, limit));
-        limit -= continues_key ? 0 : is_key_run ? 1 : range_count(&lease);
+        if (!continues_key)
+            limit -= is_key_run ? 1 : range_count(&lease);
         if (t->isolates_attempts)
             suspects_add_to_pull(q, &t->credit, &lease);
         search_note_lease(q, NULL, &lease);

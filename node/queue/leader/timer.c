@@ -182,10 +182,13 @@ static int64_t reconcile(struct served_queue *q, uint64_t count, bool is_last)
         count = s->deferred;
     } else if (is_last && count < s->deferred) {
         /* Missing records that were skipped are in another total too. */
-        enum queue_rule rule = queue_log_losses(log)->given_up.runs > 0 ? QUEUE_RULE_UNREADABLE
-                               : log->has_removals                      ? QUEUE_RULE_DELETED
-                               : log->is_compacted                      ? QUEUE_RULE_COMPACTION
-                                                                        : QUEUE_RULE_RETENTION;
+        enum queue_rule rule = QUEUE_RULE_RETENTION;
+        if (queue_log_losses(log)->given_up.runs > 0)
+            rule = QUEUE_RULE_UNREADABLE;
+        else if (log->has_removals)
+            rule = QUEUE_RULE_DELETED;
+        else if (log->is_compacted)
+            rule = QUEUE_RULE_COMPACTION;
         totals_count_removed(q, rule, s->deferred - count);
         if (s->skipped.count > 0 && log->has_holes)
             totals_note_estimate(q);

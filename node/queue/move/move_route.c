@@ -65,7 +65,11 @@ bool move_route_has_room(const struct mover *m, uint64_t log_id)
 {
     const struct move_target *target = move_table_target(&m->ahead, log_id);
     const uint64_t legs = m->ahead.leg_count, limit = limit_value(m->log->env, LIMIT_MOVE_LEGS);
-    const size_t window = legs < limit / 2 ? WIDE_WINDOW : legs < limit - limit / 8 ? NARROW_WINDOW : 1;
+    size_t window = 1;
+    if (legs < limit / 2)
+        window = WIDE_WINDOW;
+    else if (legs < limit - limit / 8)
+        window = NARROW_WINDOW;
     return limit_admits(m->log->env, LIMIT_MOVE_LEGS, legs + 1) &&
            (target == NULL || (target->unconfirmed_count < window && !move_route_is_stalled(m, target)));
 }
@@ -109,9 +113,12 @@ static void choose_queues(struct mover *m, struct routed *r, const struct queue_
 {
     const struct target_choice choice = move_targets_choose(
         m, &(struct target_request){r->departure, r->source, r->envelope, target, has_copy(m, r, true)});
-    r->outcome = choice.result == CHOICE_LOADING ? ROUTE_PENDING
-                 : choice.result == CHOICE_WAITS ? ROUTE_OBSTRUCTED
-                                                 : ROUTE_FOUND;
+    if (choice.result == CHOICE_LOADING)
+        r->outcome = ROUTE_PENDING;
+    else if (choice.result == CHOICE_WAITS)
+        r->outcome = ROUTE_OBSTRUCTED;
+    else
+        r->outcome = ROUTE_FOUND;
     r->obstacle = choice.obstacle;
     r->has_lost_record = choice.result == CHOICE_RECORD_GONE;
     if (choice.result == CHOICE_MADE && choice.count == 0 && needs_route(m, r)) {

@@ -87,7 +87,11 @@ struct wait_list *move_table_next_wait(const struct move_table *t, struct move_k
                                        const struct wait_list *previous)
 {
     const struct waiting_queue *queue = find_waiting(t, key.queue_id);
-    struct wait_list *list = previous != NULL ? previous->hh.next : queue != NULL ? queue->lists : NULL;
+    struct wait_list *list = NULL;
+    if (previous != NULL)
+        list = previous->hh.next;
+    else if (queue != NULL)
+        list = queue->lists;
     while (list != NULL && !offset_set_has(&list->offsets, key.offset))
         list = list->hh.next;
     return list;
@@ -244,9 +248,11 @@ static struct move_source *ensure_source(struct move_table *t, uint64_t log_id)
 
 static void update_state(struct move_table *t, struct move *move, bool needs_route)
 {
-    const enum move_state state = needs_route             ? MOVE_NEEDS_ROUTE
-                                  : move->unconfirmed > 0 ? MOVE_SENDING
-                                                          : MOVE_ENDED;
+    enum move_state state = MOVE_ENDED;
+    if (needs_route)
+        state = MOVE_NEEDS_ROUTE;
+    else if (move->unconfirmed > 0)
+        state = MOVE_SENDING;
     list_remove(&move->node);
     if (state == MOVE_ENDED)
         list_push(&t->ended, &move->node);
@@ -430,8 +436,10 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
             put_name(out, legs[i].wrapping_topic);
             put_name(out, legs[i].wrapping_queue);
         }
-        if (legs[i].delay.duration_ms == 0) {
-            put_number(out, legs[i].is_advisory ? LEG_ADVISORY : legs[i].reopens ? LEG_REOPENING : LEG_COPY);
+        if (legs[i].delay.duration_ms == 0 && legs[i].is_advisory) {
+            put_number(out, LEG_ADVISORY);
+        } else if (legs[i].delay.duration_ms == 0) {
+            put_number(out, legs[i].reopens ? LEG_REOPENING : LEG_COPY);
         } else {
             put_number(out, legs[i].delay.is_of_exchange ? LEG_DELAYED_BY_EXCHANGE : LEG_DELAYED_BY_QUEUE);
             put_number(out, (uint64_t)legs[i].delay.duration_ms);

@@ -118,7 +118,7 @@ struct record_cache {
     void (*loaded)(void *data);
     void *data;
     void *batches;   /* A tsearch tree, ordered by offset. */
-    void *locations; /* Likewise. */
+    void *locations; /* A tsearch tree, ordered by offset. */
     struct list prefetches;
     size_t prefetch_bytes; /* A decaying maximum of what one random read has added to the cache. */
     struct stream streams[STREAMS];

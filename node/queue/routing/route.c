@@ -193,7 +193,12 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
     t.log_id = env_sabotaged(r->env, SABOTAGE_REDRIVEN_TO_TOPIC)
                    ? queue_log_id(r->metadata, q, t.partition)
                    : queue_input_log_id(r->metadata, q, t.partition);
-    t.verdict = t.rule != ROUTE_NO_RULE ? ROUTE_REJECT : t.log_id == 0 ? ROUTE_WAIT : ROUTE_ACCEPT;
+    if (t.rule != ROUTE_NO_RULE)
+        t.verdict = ROUTE_REJECT;
+    else if (t.log_id == 0)
+        t.verdict = ROUTE_WAIT;
+    else
+        t.verdict = ROUTE_ACCEPT;
     if (t.verdict == ROUTE_WAIT)
         t.rule = ROUTE_INBOX;
     return t;
@@ -227,7 +232,12 @@ int route_message(struct route_result *route, const struct route_request *r)
         status = walk(route, r);
     else
         w->cost = w->subscription_count = w->undecided_subscriptions = w->filtered_count = 0;
-    route->count = status != 0 ? 0 : r->queue != NULL ? 1 : w->count + w->undecided_count;
+    if (status != 0)
+        route->count = 0;
+    else if (r->queue != NULL)
+        route->count = 1;
+    else
+        route->count = w->count + w->undecided_count;
     bytes_clear(&route->memory);
     route->targets = (void *)bytes_extend(&route->memory, route->count * sizeof *route->targets);
     for (size_t i = 0; i < route->count; i++) {

@@ -194,7 +194,11 @@ int stream_index_admit_move(struct stream_index *x, const struct slice *batch)
                                      .data = x};
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;
-    int status = !result.is_done ? ERR_OVERLOADED : result.verdicts.size > 0 ? ERR_QUEUE_FULL : 0;
+    int status = 0;
+    if (!result.is_done)
+        status = ERR_OVERLOADED;
+    else if (result.verdicts.size > 0)
+        status = ERR_QUEUE_FULL;
     /* The source holds back a letter that is too large, but the limit may have been lowered since. */
     if (result.verdicts.size > 0 && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
         LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,

@@ -204,9 +204,11 @@ void calls_continue(struct stream_index *x)
         struct stream_call *call = op->call;
         move_to(&x->finishing, op);
         if (call != NULL && (op->failure != 0 || is_finished(x, op))) {
-            int status = op->failure == 0         ? op->search.status
-                         : op->search.has_removed ? ERR_OUTCOME_UNKNOWN
-                                                  : op->failure;
+            int status = op->failure;
+            if (op->failure == 0)
+                status = op->search.status;
+            else if (op->search.has_removed)
+                status = ERR_OUTCOME_UNKNOWN;
             op->call = call->private_ = NULL;
             call->cb(call, status, &op->search.result);
         }

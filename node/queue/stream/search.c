@@ -170,7 +170,12 @@ static enum step visit_message(struct stream_index *x, struct index_search *s)
         return STEP_TAKEN;
     if (is_match && action == STREAM_PURGE && !purge_message(x, m.offset))
         return STEP_BLOCKED;
-    s->low = !is_match || !s->is_literal ? m.offset + 1 : m.next >= 0 ? m.next : INT64_MAX;
+    if (!is_match || !s->is_literal)
+        s->low = m.offset + 1;
+    else if (m.next >= 0)
+        s->low = m.next;
+    else
+        s->low = INT64_MAX;
     if (!is_match)
         return STEP_TAKEN;
     if (action == STREAM_NEXT)

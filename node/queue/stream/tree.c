@@ -278,7 +278,8 @@ static struct cached_page *split(struct btree *t, unsigned char *left, unsigned 
     const bool follows_newest = index > 0 && get(old, POSITIONS + 2 * (index - 1)) == get(old, CELLS_START);
     for (unsigned i = 0; i <= count; i++) {
         unsigned char *to = get(left, USED) < half || (follows_newest && i < index) ? left : right->buf->data;
-        put_entry(to, get(to, COUNT), i == index ? added : entry_at(old, i < index ? i : i - 1));
+        const unsigned old_index = i < index ? i : i - 1;
+        put_entry(to, get(to, COUNT), i == index ? added : entry_at(old, old_index));
     }
     return right;
 }

@@ -196,9 +196,11 @@ static int add_queue(struct placing *p, const struct subscription *s, const stru
 static void note_recipient(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     struct fan_out *f = p->f;
-    f->counts[q == NULL                        ? NOTIFICATION_DROPPED
-              : strcmp(q->name, s->queue) == 0 ? NOTIFICATION_ROUTED
-                                               : NOTIFICATION_REDRIVEN]++;
+    if (q == NULL)
+        f->counts[NOTIFICATION_DROPPED]++;
+    else
+        f->counts[strcmp(q->name, s->queue) == 0 ? NOTIFICATION_ROUTED : NOTIFICATION_REDRIVEN]++;
+
     const struct queue_meta *own =
         q == NULL ? metadata_queue(p->attempt->metadata, s->vhost, s->queue) : NULL;
     if (own != NULL)
