@@ -184,19 +184,19 @@ static void check_unresponsive_node(struct survey *s, const Flotilla__NodeStatus
 {
     const Flotilla__NodeInfo *node = info_of(status);
     const char *reason = report_of(s, node->id)->failure;
-    /* Only the text shows this, because a query times out while the client still retries the handshake. */
-    const char *failure = strstr(reason, "certificate") != NULL ? reason : NULL;
+    bool has_tls_failed = report_of(s, node->id)->has_tls_failed;
     bool is_ipv6 = strchr(node->host, ':') != NULL;
+
     if (node->alive && s->is_from_peers)
         problem_derive(s, node->id, "no_response",
                        "If this persists, run `flotilla cluster status`, which queries the node directly.",
                        "up, but sends no report to node %u, so its state is unknown%s%s",
                        s->reports[0].node_id, reason[0] != '\0' ? ": " : "", reason);
-    else if (node->alive && failure != NULL)
+    else if (node->alive && has_tls_failed)
         problem_derive(s, node->id, "no_response",
                        "Compare the issuer, names and expiry of the certificates with the CAs that the node "
                        "and this client trust; `flotilla cert show FILE` prints them.",
-                       "up, but TLS fails, so its state is unknown: %s", failure);
+                       "up, but TLS fails, so its state is unknown: %s", reason);
     else if (node->alive && node->port == 0 && status->n_listeners > 0)
         problem_derive(s, node->id, "no_response",
                        "Pass the address of a listener that all nodes have with --bootstrap.",
@@ -211,11 +211,11 @@ static void check_unresponsive_node(struct survey *s, const Flotilla__NodeStatus
             "If this persists, open the port to clients, or correct the node's advertise-host or listeners.",
             "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "", node->host,
             is_ipv6 ? "]" : "", node->port);
-    else if (failure != NULL)
+    else if (has_tls_failed)
         problem_derive(s, node->id, "node_down",
                        "The node is running. Check the issuer and expiry of its certificate with `flotilla "
                        "cert show FILE`, and read its log.",
-                       "unreachable for its peers, and TLS fails: %s", failure);
+                       "unreachable for its peers, and TLS fails: %s", reason);
     else
         report_down(s, node->id);
 }

@@ -16,6 +16,7 @@ struct health_report {
     uint32_t node_id;
     const Flotilla__ClusterStatusResponse *status; /* NULL if the node did not respond. */
     char failure[HEALTH_MESSAGE_SIZE];             /* The reason for that; may be empty. */
+    bool has_tls_failed; /* TLS failed in the last attempt to connect to the node. */
 };
 
 /* Returns true if no later report can replace this one as the source of the nodes and the counts. Of the

@@ -11,19 +11,14 @@ enum {
     STARTING_RETRY_MS = 20,
 };
 
-static int status_request(struct flotilla_client *client, enum core_target target, uint32_t node_id,
-                          uint64_t timeout_ns, void *result, Flotilla__ClusterStatusResponse **response,
-                          char *error, size_t error_size)
+/* Sends the request to the target in `call`. */
+static int status_request(struct flotilla_client *client, struct core_call_options call, void *result,
+                          Flotilla__ClusterStatusResponse **response, char *error, size_t error_size)
 {
     Flotilla__ClusterStatusRequest m = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
-    struct client_request request = {
-        .call = {.target = target,
-                 .node_id = node_id,
-                 .type = FRAME_CLUSTER_STATUS,
-                 .timeout_ns = timeout_ns},
-        .message = &m.base,
-    };
+    struct client_request request = {.call = call, .message = &m.base};
 
+    request.call.type = FRAME_CLUSTER_STATUS;
     return client_request_run(client, &request, client_result_arena(result),
                               &flotilla__cluster_status_response__descriptor, response, NULL, error,
                               error_size);
@@ -33,13 +28,15 @@ static int query_any_node(struct flotilla_client *client, uint64_t deadline_ns, 
                           Flotilla__ClusterStatusResponse **response, char *error, size_t error_size)
 {
     uint64_t now = client_now_ns(), until = now + client_timeout_ns(STARTING_MS);
-    int rc;
 
-    while ((rc = status_request(client, CORE_ANY, 0, deadline_ns - now, result, response, error,
-                                error_size)) == 0 &&
-           (*response)->metadata_missing && (now = client_now_ns()) < until && now < deadline_ns)
+    for (;;) {
+        struct core_call_options call = {.target = CORE_ANY, .timeout_ns = deadline_ns - now};
+        int rc = status_request(client, call, result, response, error, error_size);
+        now = client_now_ns();
+        if (rc != 0 || !(*response)->metadata_missing || now >= until || now >= deadline_ns)
+            return rc;
         nanosleep(&(struct timespec){.tv_nsec = STARTING_RETRY_MS * 1000000}, NULL);
-    return rc;
+    }
 }
 
 /* Returns a new description. The reports are allocated from `scratch`. */
@@ -58,11 +55,15 @@ static json_t *query_other_nodes(struct flotilla_client *client, void *scratch,
         uint64_t limit = client_timeout_ns(node->alive ? HEALTH_REPORT_TIMEOUT_MS : SUSPECT_TIMEOUT_MS);
         if (deadline_ns - now < limit)
             limit = deadline_ns - now;
+
+        int rejection = 0;
+        struct core_call_options call = {
+            .target = CORE_NODE, .node_id = node->id, .timeout_ns = limit, .rejection = &rejection};
         struct health_report *r = &reports[count++];
         r->node_id = node->id;
-        if (status_request(client, CORE_NODE, node->id, limit, scratch, &m, r->failure, sizeof(r->failure)) ==
-            0)
+        if (status_request(client, call, scratch, &m, r->failure, sizeof(r->failure)) == 0)
             r->status = m;
+        r->has_tls_failed = rejection == ERR_TLS;
     }
     return cluster_health_describe(reports, count, false);
 }

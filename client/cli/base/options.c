@@ -2,6 +2,7 @@
 #include "client/cli/base/cli.h"
 #include "client/cli/base/help.h"
 #include "client/cli/base/man_section.h"
+#include "client/cli/base/objects.h"
 #include "client/cli/base/option_spellings.h"
 
 #include "proto/util/memory.h"
@@ -65,14 +66,23 @@ static const char *value_text(enum cli_option_kind kind, int64_t value, char out
     return (kind == CLI_SIZE ? units_format_size : units_format_duration)((uint64_t)value, out);
 }
 
+static bool parse_quantity(enum cli_option_kind kind, const char *text, int64_t *value)
+{
+    switch (kind) {
+    case CLI_NUMBER:
+        return parse_number(text, value);
+    case CLI_SIZE:
+        return units_parse_size(text, value);
+    default:
+        return cli_parse_duration(text, value);
+    }
+}
+
 static bool parse_in_range(const struct cli_command *command, const struct cli_option *option,
                            const char *text)
 {
     int64_t value = 0;
-    bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
-              : option->kind == CLI_SIZE ? units_parse_size(text, &value)
-                                         : cli_parse_duration(text, &value);
-    if (!ok) {
+    if (!parse_quantity(option->kind, text, &value)) {
         cli_error(command, "--%s takes %s, not \"%s\"", option->name, kind_hint(option->kind), text);
         return false;
     }
@@ -101,8 +111,19 @@ static bool store_condition(const struct cli_command *command, const struct cli_
     return is_valid;
 }
 
+/* Either the option's name or its placeholder may show that the value is an object, as in --topic NAME and
+ * --to QUEUE. */
+static void add_option_object(const struct cli_option *option, const char *text)
+{
+    if (option->kind != CLI_FLAG && !cli_object_add_for(option->name, text) && option->argument != NULL) {
+        cli_object_add_for(option->argument, text);
+    }
+}
+
 static bool store_value(const struct cli_command *command, const struct cli_option *option, const char *text)
 {
+    add_option_object(option, text);
+
     switch (option->kind) {
     case CLI_FLAG:
         *(bool *)option->value = true;
@@ -223,9 +244,13 @@ static void fill_getopt(const struct cli_option *options, size_t count, struct o
 {
     strcpy(letters, ":h");
     for (size_t i = 0; i < count; i++) {
-        int argument = options[i].kind == CLI_FLAG      ? no_argument
-                       : options[i].kind == CLI_BOOLEAN ? optional_argument
-                                                        : required_argument;
+        int argument = required_argument;
+        if (options[i].kind == CLI_FLAG) {
+            argument = no_argument;
+        } else if (options[i].kind == CLI_BOOLEAN) {
+            argument = optional_argument;
+        }
+
         table[i] = (struct option){options[i].name, argument, NULL, LONG_BASE + (int)i};
         if (options[i].letter != 0) {
             add_letter(letters, options[i].letter, argument);
@@ -289,6 +314,19 @@ static int check_rest(const struct cli_command *command, int given, int min_rest
     return CLI_OK;
 }
 
+/* Pairs the positional arguments with their placeholders. One that ends in "..." takes all that remain. */
+static void add_objects(const struct cli_command *command, char **rest, int count)
+{
+    const char *placeholder = command->arguments;
+    for (int i = 0; i < count; i++) {
+        cli_object_add_for(placeholder, rest[i]);
+        size_t size = strcspn(placeholder, " ");
+        if (memchr(placeholder, '.', size) == NULL) {
+            placeholder += size + strspn(placeholder + size, " ");
+        }
+    }
+}
+
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest)
 {
@@ -336,8 +374,10 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
             return CLI_USAGE;
         }
     }
+
     *rest = argv + optind;
     *rest_count = argc - optind;
+    add_objects(command, *rest, *rest_count);
     return check_rest(command, *rest_count, min_rest, max_rest);
 }
 

@@ -330,18 +330,18 @@ static int check_stop(const struct cli_command *self, int argc, char **argv)
 /* A dry run comes first, so that an unreachable cluster is not mistaken for an interrupted upgrade. */
 static int raise_level(struct cli_session *s, bool dry_run, json_t **result)
 {
-    char cause[sizeof(s->error) / 2];
     int rc = cli_call(s, "upgradeCluster", json_pack("{sb}", "dry_run", true), dry_run ? result : NULL);
     if (rc != 0 || dry_run)
         return rc;
     rc = cli_call(s, "upgradeCluster", json_object(), result);
-    /* After a lost response, a node reports this rejection as an unknown outcome. */
-    if (rc == 0 || rc == FLOTILLA_ERR_UPGRADE_BLOCKED || strstr(s->error, "rollback") != NULL)
+    if (rc == 0 || rc == FLOTILLA_ERR_UPGRADE_BLOCKED)
         return rc;
-    snprintf(cause, sizeof(cause), "%.*s", (int)sizeof(cause) - 1, s->error);
-    snprintf(s->error, sizeof(s->error),
+
+    char cause[sizeof(s->error)];
+    memcpy(cause, s->error, sizeof(cause));
+    snprintf(CLI_ERROR(*s),
              "the upgrade may have begun, so assume that rollback is no longer possible; run the upgrade "
-             "again (%s)",
+             "again (%.400s)",
              cause);
     return FLOTILLA_ERR_TIMED_OUT;
 }

@@ -104,8 +104,7 @@ static void check_sync(struct doctor_report *r, const char *directory)
     }
 }
 
-/* Runs the node's own start-up check of the data directory. Its error has the form "problem: remedy", which
- * is split into a finding and its advice. Returns true if the check passes. */
+/* Runs the node's own start-up check of the data directory. Returns true if the check passes. */
 static bool check_owner(struct doctor_report *r, const struct node_config *config)
 {
     struct error error;
@@ -122,13 +121,9 @@ static bool check_owner(struct doctor_report *r, const struct node_config *confi
     if (status == 0) {
         return true;
     }
-    char *text = strstr(error_describe(&error), error_text(status));
-    char *colon = strstr(text != NULL ? text : error_describe(&error), ": ");
-    if (colon != NULL) {
-        *colon = 0;
-    }
-    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "disk", "%s", error_describe(&error)), "%s",
-                  colon != NULL ? colon + 2 : "the node would not start");
+
+    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "disk", "the node would not start with this data directory"),
+                  "%s", error_describe(&error));
     return false;
 }
 

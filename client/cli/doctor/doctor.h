@@ -5,6 +5,7 @@
 
 #include "client/cli/base/cli.h"
 #include "node/config/config.h"
+#include "proto/error.h"
 
 enum doctor_state { DOCTOR_FINE, DOCTOR_CONSIDER, DOCTOR_CHANGE }; /* Ordered by increasing severity. */
 
@@ -12,7 +13,7 @@ struct doctor_finding {
     enum doctor_state state;
     char check[24];
     char found[256];
-    char advice[320]; /* The recommended change and its reason, or "" if none is needed. */
+    char advice[ERROR_MESSAGE_SIZE]; /* The recommended change and its reason, or "" if none is needed. */
 };
 
 struct doctor_report {

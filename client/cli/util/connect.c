@@ -239,8 +239,7 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
         if (wrong_kind_report(command, target, status, text)) {
             return CLI_FAILED;
         }
-        /* Some messages of the node already name a command. */
-        if (next_step(status) != NULL && strstr(text, "`flotilla ") == NULL) {
+        if (next_step(status) != NULL) {
             cli_error(command, "%s. %s", text, next_step(status));
         } else {
             cli_error_with_advice(command, target, status, text);

@@ -3,18 +3,26 @@
 #include <stdint.h>
 #include <string.h>
 
+/* The library's log lines are pairs of key and value. The first one, `msg`, is the constant name of an event.
+ */
+static const struct {
+    const char *event, *advice;
+} waits[] = {
+    {"waiting for the bucket", "; `flotilla cluster status` gives the details"},
+    {"waiting for the primary", ""},
+};
+
 /* Runs on the library's thread. */
-static void on_log(void *command, enum flotilla_log_level level, const char *message)
+static void on_log(void *command, enum flotilla_log_level level, const char *line)
 {
-    static const char bucket[] = "msg=\"waiting for the bucket\" ",
-                      primary[] = "msg=\"waiting for the primary\" ";
-    if (level != FLOTILLA_LOG_WARNING)
+    char event[64];
+    int size = 0;
+    if (level != FLOTILLA_LOG_WARNING || sscanf(line, "msg=\"%63[^\"]\" %n", event, &size) != 1)
         return;
-    if (strncmp(message, bucket, strlen(bucket)) == 0)
-        cli_error(command, "warning: waiting for the bucket: %s; `flotilla cluster status` gives the details",
-                  message + strlen(bucket));
-    else if (strncmp(message, primary, strlen(primary)) == 0)
-        cli_error(command, "warning: waiting for the primary: %s", message + strlen(primary));
+
+    for (size_t i = 0; i < CLI_COUNT(waits); i++)
+        if (strcmp(event, waits[i].event) == 0)
+            cli_error(command, "warning: %s: %s%s", event, line + size, waits[i].advice);
 }
 
 void waits_report(const struct cli_command *command, struct flotilla_options *options)

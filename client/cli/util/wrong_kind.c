@@ -1,19 +1,20 @@
 #include "client/cli/util/wrong_kind.h"
+#include "client/cli/base/objects.h"
 
 #include "client/cli/util/operation.h"
 #include <string.h>
 
-enum { KINDS = 4, NAME_SIZE = 256, LOOKUP_TIMEOUT_MS = 3000 };
+enum { KINDS = CLI_OBJECT_KINDS, LOOKUP_TIMEOUT_MS = 3000 };
 
 static const struct kind {
     const char *noun, *subject, *operation;
     int missing;
     bool has_vhost;
 } kinds[KINDS] = {
-    {"topic", "A topic", "getTopic", FLOTILLA_ERR_UNKNOWN_TOPIC, false},
-    {"queue", "A queue", "getQueue", FLOTILLA_ERR_UNKNOWN_QUEUE, true},
-    {"exchange", "An exchange", "getExchange", FLOTILLA_ERR_UNKNOWN_EXCHANGE, true},
-    {"group", "A consumer group", "getGroup", FLOTILLA_ERR_UNKNOWN_GROUP, false},
+    [CLI_TOPIC] = {"topic", "A topic", "getTopic", FLOTILLA_ERR_UNKNOWN_TOPIC, false},
+    [CLI_QUEUE] = {"queue", "A queue", "getQueue", FLOTILLA_ERR_UNKNOWN_QUEUE, true},
+    [CLI_EXCHANGE] = {"exchange", "An exchange", "getExchange", FLOTILLA_ERR_UNKNOWN_EXCHANGE, true},
+    [CLI_GROUP] = {"group", "A consumer group", "getGroup", FLOTILLA_ERR_UNKNOWN_GROUP, false},
 };
 
 /* Each row has the commands for one task, in the order of `kinds`. The first row serves all other commands.
@@ -47,17 +48,6 @@ static const char *equivalent(const struct cli_command *command, size_t expected
     return equivalents[0][actual];
 }
 
-/* Finds the name in "no topic NAME", "no queue 'NAME'" or "group NAME:". Only the error tells which of a
- * command's names is missing, and that name may come from a file. */
-static bool find_name(const char *text, const char *noun, char name[NAME_SIZE])
-{
-    char before[32];
-    int size = snprintf(before, sizeof(before), "%s ", noun);
-    const char *at = strstr(text, before);
-    return at != NULL &&
-           (sscanf(at + size, "'%255[^']", name) == 1 || sscanf(at + size, "%255[^ ;,:]", name) == 1);
-}
-
 static bool exists(struct cli_session *s, const struct kind *kind, const char *name)
 {
     json_t *arguments =
@@ -65,26 +55,49 @@ static bool exists(struct cli_session *s, const struct kind *kind, const char *n
     return cli_call(s, kind->operation, arguments, NULL) == 0;
 }
 
+/* Returns the first name that the command expects to be of this kind, and that is not. An option such as
+ * --queue can change the kind of an argument, so the command's only name counts for every kind. */
+static const char *find_missing(struct cli_session *s, size_t kind)
+{
+    const struct cli_object *object;
+    for (size_t i = 0; (object = cli_object_at(i)) != NULL; i++) {
+        bool is_candidate = object->kind == kind || cli_object_at(1) == NULL;
+        if (is_candidate && !exists(s, &kinds[kind], object->name))
+            return object->name;
+    }
+    return NULL; /* A group may lack only the offsets that the command needs. */
+}
+
+/* Returns the kind of an object with this name other than `expected`, or KINDS if there is none. */
+static size_t find_other_kind(struct cli_session *s, size_t expected, const char *name)
+{
+    size_t kind = 0;
+    while (kind < KINDS && (kind == expected || !exists(s, &kinds[kind], name)))
+        kind++;
+    return kind;
+}
+
 bool wrong_kind_report(const struct cli_command *command, const struct cli_target *target, int status,
                        const char *text)
 {
-    char name[NAME_SIZE];
-    size_t expected = 0, actual = 0;
+    size_t expected = 0;
     while (expected < KINDS && kinds[expected].missing != status)
         expected++;
-    if (expected == KINDS || !find_name(text, kinds[expected].noun, name))
+    if (expected == KINDS || cli_object_at(0) == NULL)
         return false;
+
     struct cli_session s = {.target = *target};
     s.target.timeout_ms = target->timeout_ms < LOOKUP_TIMEOUT_MS ? target->timeout_ms : LOOKUP_TIMEOUT_MS;
-    if ((s.client = cli_connect(command, &s.target, NULL)) == NULL)
+    s.client = cli_connect(command, &s.target, NULL);
+    if (s.client == NULL)
         return false;
-    if (exists(&s, &kinds[expected], name)) /* A group may lack only the offsets that the command needs. */
-        actual = KINDS;
-    while (actual < KINDS && (actual == expected || !exists(&s, &kinds[actual], name)))
-        actual++;
+
+    const char *name = find_missing(&s, expected);
+    size_t actual = name != NULL ? find_other_kind(&s, expected, name) : KINDS;
     cli_end(command, &s, 0);
     if (actual == KINDS)
         return false;
+
     cli_error(command, "%s. %s has this name: see `%s`", text, kinds[actual].subject,
               equivalent(command, expected, actual));
     return true;

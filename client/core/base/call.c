@@ -24,9 +24,23 @@ struct core_call {
     char message[CORE_MESSAGE_SIZE];
 };
 
+/* Returns the endpoint of the attempt in flight, or else of the target node. Returns NULL if neither is
+ * known. */
+static const struct core_endpoint *call_target_endpoint(struct core *core, const struct core_call *call)
+{
+    if (call->request.endpoint != NULL || call->options.target != CORE_NODE || core->metadata.version == 0)
+        return call->request.endpoint;
+    return core_node_endpoint(core, call->options.node_id);
+}
+
 static void call_end(struct core *core, struct core_call *call, int status, const char *message,
                      const struct core_frame *frame)
 {
+    if (call->options.rejection != NULL) {
+        const struct core_endpoint *target = call_target_endpoint(core, call);
+        *call->options.rejection = target != NULL ? target->rejection : 0;
+    }
+
     core_work_cancel(core, &call->work);
     core_timer_clear(&core->timers, &call->timer);
     core_request_abandon(&call->request);
@@ -37,15 +51,6 @@ static void call_end(struct core *core, struct core_call *call, int status, cons
                      frame != NULL ? frame->head.header_length : 0, call->maybe_applied);
     core_wire_unref(call->payload);
     free(call);
-}
-
-/* Returns the endpoint of the attempt in flight, or else of the target node. Returns NULL if neither is
- * known. */
-static const struct core_endpoint *call_target_endpoint(struct core *core, const struct core_call *call)
-{
-    if (call->request.endpoint != NULL || call->options.target != CORE_NODE || core->metadata.version == 0)
-        return call->request.endpoint;
-    return core_node_endpoint(core, call->options.node_id);
 }
 
 static void describe_silent_endpoint(const struct core_endpoint *e, char *out, size_t size)

@@ -22,6 +22,10 @@ struct core_call_options {
     struct bytes *request_payload;
     /* If not NULL, this is set before each `pack`: nonzero if an earlier attempt may have taken effect. */
     int *is_retry;
+    /* If not NULL, this is set before `cb`: the error with which TLS or the login failed in the last attempt
+     * to connect to the node of CORE_NODE, or 0. The call itself may time out while the client tries again.
+     */
+    int *rejection;
     /* Appends the packed request header to `out` before each attempt. `topic_id` is the id of `topic`, or all
      * zeros if `topic` is NULL. */
     void (*pack)(void *data, const uint8_t *topic_id, struct bytes *out);

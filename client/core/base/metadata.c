@@ -196,7 +196,8 @@ static void topic_mark_missing(struct core *core, struct core_topic *topic, cons
 {
     const char *reason = status->message[0] != '\0' ? status->message : error_text(status->error);
 
-    if (strcmp(reason, error_text(ERR_UNKNOWN_TOPIC)) == 0)
+    /* A node has more to explain only if it was asked to create the topic. */
+    if (status->error == ERR_UNKNOWN_TOPIC && !core->settings.auto_create_topics)
         snprintf(topic->missing_message, sizeof(topic->missing_message), "there is no topic %s", topic->name);
     else
         snprintf(topic->missing_message, sizeof(topic->missing_message), "topic %s: %s", topic->name, reason);

@@ -160,6 +160,20 @@ static void test_report_of_only_the_rejected_node_names_its_version(void **state
     assert_string_equal(problem_text(0, "message"), rejected.message);
 }
 
+static void test_tls_failure_is_recognized_by_its_flag_and_not_its_text(void **state)
+{
+    (void)state;
+    reports[2] = (struct health_report){3, .failure = "certificates.example.org:9000: connection refused"};
+    result = cluster_health_describe(reports, NODES, false);
+    assert_null(strstr(problem_text(0, "message"), "TLS"));
+    json_decref(result);
+
+    reports[2] = (struct health_report){3, .failure = "this port does not use TLS", .has_tls_failed = true};
+    result = cluster_health_describe(reports, NODES, false);
+    assert_string_equal(problem_text(0, "message"),
+                        "up, but TLS fails, so its state is unknown: this port does not use TLS");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -174,6 +188,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_node_that_is_too_old_is_no_network_fault, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_node_is_too_old_once_an_upgrade_has_begun, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_report_of_only_the_rejected_node_names_its_version, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_tls_failure_is_recognized_by_its_flag_and_not_its_text, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

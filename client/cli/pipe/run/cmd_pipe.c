@@ -1,5 +1,6 @@
 /* `flotilla pipe` runs one instance of a pipe. Its stages take turns on one thread, because libjq 1.6 is not
  * thread-safe. */
+#include "client/cli/base/objects.h"
 #include "client/cli/pipe/dry_run.h"
 #include "client/cli/pipe/run/aggregation.h"
 #include "client/cli/pipe/run/prepare.h"
@@ -106,6 +107,11 @@ static void run_stages(struct runner *r)
     pipe_aggregation_destroy(r->second);
 }
 
+static void add_object(const struct pipe_endpoint *endpoint)
+{
+    cli_object_add(endpoint->kind == PIPE_TOPIC ? CLI_TOPIC : CLI_QUEUE, endpoint->name);
+}
+
 static int run_plan(const struct cli_command *self, struct cli_target *target, struct pipe_plan *plan,
                     bool exits_at_end)
 {
@@ -125,6 +131,10 @@ static int run_plan(const struct cli_command *self, struct cli_target *target, s
     flotilla_client_destroy(p->client);
     if (p->status == 0 || (p->status == ERR_INTERRUPTED && interrupt_count() > 0))
         return CLI_OK;
+
+    add_object(&plan->from);
+    for (size_t i = 0; i < plan->destination_count; i++)
+        add_object(&plan->destinations[i]);
     return cli_failed(self, target, p->status, p->error);
 }
 
