@@ -107,8 +107,7 @@ static int open_staging(struct module_start *s)
     struct node *n = s->node;
     struct rpc_restore order = n->switch_order;
     n->switch_order = (struct rpc_restore){0};
-    return staging_open(n->env, n->config.data_dir, order, &n->staging, s->error->message,
-                        sizeof s->error->message);
+    return staging_open(n->env, n->config.data_dir, order, &n->staging, s->error);
 }
 
 /* A corrupt address book is no reason to stop: the other nodes connect to this one, and the metadata lists
@@ -233,17 +232,14 @@ static int open_bucket(struct module_start *s)
     struct node *n = s->node;
     const struct bucket_options options = {n->env, n->logger, &n->metrics, n->config.archive.url,
                                            &n->config.archive};
-    return options.url[0] == '\0'
-               ? 0
-               : bucket_open(&options, &n->service.bucket, s->error->message, sizeof s->error->message);
+    return options.url[0] == '\0' ? 0 : bucket_open(&options, &n->service.bucket, s->error);
 }
 
 static int check_remote_location(struct module_start *s)
 {
     struct node *n = s->node;
     struct location_access access = location_access_of(&n->config.archive, n->service.bucket);
-    return location_file_check(n->env, n->config.data_dir, &access, s->error->message,
-                               sizeof s->error->message);
+    return location_file_check(n->env, n->config.data_dir, &access, s->error);
 }
 
 static void close_bucket(struct node *n)

@@ -73,9 +73,9 @@ static void free_cleaner(struct node *n)
     cleaner_destroy(n->cleaner);
 }
 
-static void on_backup_fatal(void *data, int status, const char *message)
+static void on_backup_fatal(void *data, const struct error *error)
 {
-    node_fail(data, status, message);
+    node_fail(data, error->code, error_describe(error));
 }
 
 static int start_backup(struct module_start *s)

@@ -75,11 +75,13 @@ static void stop(struct archive_verify *v)
     v->extents = NULL;
 }
 
-static void finish(struct archive_verify *v, int status, const char *message)
+/* `error` is NULL if the check is complete. */
+static void finish(struct archive_verify *v, const struct error *error)
 {
     v->report.is_done = true;
-    v->report.status = status;
-    snprintf(v->report.message, sizeof v->report.message, "%s", message);
+    if (error != NULL)
+        error_copy(&v->report.error, error);
+
     stop(v);
     v->done(v->data);
 }
@@ -103,17 +105,17 @@ static void suspect(struct archive_verify *v, const Flotilla__Archive__Damage *o
     if (at >= VERIFY_DAMAGE_MAX)
         return;
     struct verify_damage *damage = &v->report.damage[at];
-    damage->status = status;
+
     snprintf(damage->name, sizeof damage->name, "%s", object->name);
-    snprintf(damage->message, sizeof damage->message, "%s", object->message);
+    error_set(&damage->error, status, "%s", object->message);
 }
 
-static void suspect_cut(struct archive_verify *v, uint64_t number, int status, bool is_invalid, char *message)
+static void suspect_cut(struct archive_verify *v, uint64_t number, bool is_invalid, struct error *error)
 {
     Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     char name[BUCKET_NAME_SIZE];
     archive_cut_name(number, object.name = name);
-    object.message = message;
+    object.message = error->message;
     object.is_invalid = is_invalid;
     /* The oldest cut has no witness, but it was listed, so it can be one. */
     if (v->bad_cut <= v->report.oldest_cut || number != v->bad_cut + 1)
@@ -124,7 +126,7 @@ static void suspect_cut(struct archive_verify *v, uint64_t number, int status, b
         object.name = v->history.bad_section;
         object.witness_cut = number;
     }
-    suspect(v, &object, status);
+    suspect(v, &object, error->code);
 }
 
 static void suspect_data(struct archive_verify *v, struct fetch *f)
@@ -132,11 +134,11 @@ static void suspect_data(struct archive_verify *v, struct fetch *f)
     Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     char name[BUCKET_NAME_SIZE];
     archive_object_name(&f->extents[0].extent, object.name = name);
-    object.message = f->message;
+    object.message = f->error.message;
     object.size = f->end;
     object.is_invalid = f->is_invalid;
     object.witness_cut = v->number;
-    suspect(v, &object, f->status);
+    suspect(v, &object, f->error.code);
 }
 
 /* ---- the start of the window ---- */
@@ -158,15 +160,17 @@ static void note_header(struct archive_verify *v, const Flotilla__Archive__Heade
 static void check_window_start(struct archive_verify *v)
 {
     Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
     uint64_t margin_ms = min_u64(CLOCK_ERROR_MAX_MS, v->shortest_window_ms / CLOCK_ERRORS_PER_WINDOW);
     if (v->window_end_ms == 0 || v->report.oldest_cut == 1 || v->first_full_cut == 0 ||
         v->first_full_cut_ms <=
             v->window_end_ms - (int64_t)min_u64(v->shortest_window_ms - margin_ms, INT64_MAX))
         return;
-    snprintf(object.message = message, sizeof message,
-             "the object %s and all earlier cuts are missing, so the window lacks its oldest restore points",
-             archive_cut_name(v->report.oldest_cut - 1, object.name = name));
+    error_set(&error, ERR_NOT_FOUND,
+              "the object %s and all earlier cuts are missing, so the window lacks its oldest restore points",
+              archive_cut_name(v->report.oldest_cut - 1, object.name = name));
+    object.message = error.message;
     object.witness_cut = v->first_full_cut;
     v->suspect_count = 0;
     suspect(v, &object, ERR_NOT_FOUND);
@@ -229,7 +233,7 @@ static void on_window_checked(struct history_req *req, int status)
 {
     struct archive_verify *v = req->data;
     if (!has_window(req, status)) {
-        finish(v, status, req->message);
+        finish(v, &req->error);
     } else if (v->number < req->oldest_cut || (v->full_cut < req->oldest_cut && req->newest != NULL &&
                                                v->full_cut < req->newest->full_cut)) {
         leave_swept_cut(v, req);
@@ -269,11 +273,11 @@ static uint64_t on_remote_object(void *data, uint64_t raft_group_id, Flotilla__A
     return pause_ms(v, status == ERR_NOT_FOUND ? 0 : object->size);
 }
 
-static void on_remote_objects(void *data, int status, const char *message)
+static void on_remote_objects(void *data, const struct error *error)
 {
     struct archive_verify *v = data;
-    if (status != 0) {
-        finish(v, status, message);
+    if (error != NULL) {
+        finish(v, error);
         return;
     }
     v->is_whole &= remote_check_is_intact(v->remote, &v->catalog);
@@ -339,23 +343,23 @@ static void on_fetched(struct fetch *f)
 {
     struct archive_verify *v = f->data;
     const Flotilla__Archive__Extent *object = &f->extents[0].extent;
-    if (f->status != 0 && !fetch_status_is_damage(f->status)) {
-        finish(v, f->status, f->message);
+    if (f->error.code != 0 && !fetch_status_is_damage(f->error.code)) {
+        finish(v, &f->error);
         return;
     }
-    if (f->status != 0)
+    if (f->error.code != 0)
         suspect_data(v, f);
-    if (f->status != 0 && id_map_find(&v->damaged_objects, object->object_id) == NULL)
+    if (f->error.code != 0 && id_map_find(&v->damaged_objects, object->object_id) == NULL)
         id_map_add(&v->damaged_objects, object->object_id, v);
-    v->report.objects += f->status == 0;
-    v->report.bytes += f->status == 0 ? f->end : 0;
+    v->report.objects += f->error.code == 0;
+    v->report.bytes += f->error.code == 0 ? f->end : 0;
     v->fetch_count--;
     v->fetch_bytes -= f->end;
     if (v->position != NULL && !has_passed(v->position, object)) {
         v->position->object_cut = object->object_cut;
         v->position->object_id = object->object_id;
     }
-    env_timer_start(v->env, &v->pause, pause_ms(v, f->status == ERR_NOT_FOUND ? 0 : f->end) * NS_PER_MS,
+    env_timer_start(v->env, &v->pause, pause_ms(v, f->error.code == ERR_NOT_FOUND ? 0 : f->end) * NS_PER_MS,
                     read_next_objects);
     fetch_destroy(f);
 }
@@ -395,7 +399,7 @@ static void read_objects(struct archive_verify *v)
     if (v->is_restore_point && v->position != NULL)
         skip_passed_remote_objects(v);
     if (!v->is_restore_point || !remote_check_restore_point(v->remote, &v->catalog))
-        on_remote_objects(v, 0, "");
+        on_remote_objects(v, NULL);
 }
 
 /* ---- beginning a cut ---- */
@@ -410,12 +414,13 @@ static bool groups_are_whole(const struct catalog *c)
 
 static void check_catalog(struct archive_verify *v)
 {
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
     v->is_whole = groups_are_whole(&v->catalog);
     if (!v->is_whole && v->catalog.header->consistency != FLOTILLA__ARCHIVE__CONSISTENCY__INCOMPLETE) {
-        snprintf(message, sizeof message, "the object %s lacks a part of a Raft group",
-                 archive_cut_name(v->number, name));
-        suspect_cut(v, v->number, ERR_CORRUPT, true, message);
+        error_set(&error, ERR_CORRUPT, "the object %s lacks a part of a Raft group",
+                  archive_cut_name(v->number, name));
+        suspect_cut(v, v->number, true, &error);
     }
     v->extent_count = v->next_extent = 0;
     each_extent(v, v->checked + 1 == v->number && v->full_cut != v->number, collect_if_new);
@@ -444,10 +449,10 @@ static void on_cut(struct history_req *req, int status)
         if (v->window_end_ms != 0 && req->bad_cut < min_u64(v->report.oldest_cut, v->newest_full_cut))
             v->may_be_swept = true;
         else
-            suspect_cut(v, req->bad_cut, status, req->is_invalid, req->message);
+            suspect_cut(v, req->bad_cut, req->is_invalid, &req->error);
         end_cut(v);
     } else if (status != 0) {
-        finish(v, status, req->message);
+        finish(v, &req->error);
     } else if (!v->lacks_catalog) {
         check_catalog(v);
     } else if (v->full_cut == v->number) {
@@ -464,7 +469,7 @@ static void load_cut(struct archive_verify *v, uint64_t number)
     v->report.total_cuts = v->last + 1 - v->first;
     if (number > v->last) {
         check_window_start(v);
-        finish(v, 0, "");
+        finish(v, NULL);
         return;
     }
     v->number = v->full_cut = number;
@@ -478,7 +483,7 @@ static void on_window(struct history_req *req, int status)
 {
     struct archive_verify *v = req->data;
     if (!has_window(req, status)) {
-        finish(v, status, req->message);
+        finish(v, &req->error);
         return;
     }
     v->first = v->report.oldest_cut = req->oldest_cut;

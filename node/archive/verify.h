@@ -11,16 +11,14 @@ enum { VERIFY_DAMAGE_MAX = 20 };
 
 struct verify_damage {
     char name[BUCKET_NAME_SIZE];
-    int status; /* ERR_NOT_FOUND, ERR_CORRUPT or ERR_WRONG_KEY. */
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error; /* ERR_NOT_FOUND, ERR_CORRUPT or ERR_WRONG_KEY. */
 };
 
 struct verify_report {
     bool is_done;
-    /* Not 0 if the check could not be completed: ERR_NOT_FOUND without an archive, or another error of
-     * history.h. Damage alone leaves it at 0. */
-    int status;
-    char message[BUCKET_MESSAGE_SIZE];
+    /* Set if the check could not be completed: ERR_NOT_FOUND without an archive, or another error of
+     * history.h. Damage alone is no error. */
+    struct error error;
     uint64_t oldest_cut;       /* That of the first listing. */
     uint64_t cuts, total_cuts; /* The progress. The total is 0 until the cuts have been listed. */
     uint64_t objects, bytes;   /* The data objects and remote objects that have been read. */

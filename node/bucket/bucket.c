@@ -21,6 +21,7 @@ enum {
     BACKOFF_MAX_MS = 2000,
     PERMISSION_ATTEMPTS = 2, /* The second has new credentials. */
     METRICS = STORE_VERBS + 3,
+    CAUSE_MAX = BUCKET_MESSAGE_MAX - BUCKET_NAME_SIZE - 32, /* The rest names the action and the object. */
 };
 
 struct bucket {
@@ -91,7 +92,7 @@ static void free_operation(struct bucket_operation *op)
 static void complete(struct bucket_operation *op, struct slice content)
 {
     struct bucket_req *req = op->req;
-    int status = op->result.status;
+    int status = op->result.error.code;
     op->bucket->pending--;
     req->operation = NULL;
     req->content = content;
@@ -100,7 +101,7 @@ static void complete(struct bucket_operation *op, struct slice content)
     req->name_count = status == 0 ? op->result.names.size / BUCKET_NAME_SIZE : 0;
     req->has_more = status == 0 && op->result.has_more;
     if (status == 0)
-        req->message[0] = '\0';
+        error_clear(&req->error);
     op->cb(req, status);
     free_operation(op);
 }
@@ -112,8 +113,11 @@ static void finish(struct bucket_operation *op)
                                           [STORE_GET] = "read the object",
                                           [STORE_LIST] = "list the folder",
                                           [STORE_DELETE] = "delete the object"};
-    snprintf(op->req->message, sizeof op->req->message, "cannot %.17s %s: %s", actions[op->verb],
-             op->call.request.name, op->result.reason);
+    const struct error *cause = &op->result.error;
+    if (cause->code != 0)
+        error_set(&op->req->error, cause->code, "cannot %s %s: %.*s", actions[op->verb],
+                  op->call.request.name, CAUSE_MAX, cause->message);
+
     complete(op, slice_none());
 }
 
@@ -165,16 +169,16 @@ static void open_frames(struct env_work *job)
     int rv =
         envelope_open(&op->keys, r->name, r->position / ENVELOPE_FRAME_BYTES, op->result.body, &op->opened);
     if (rv != 0)
-        store_fail(&op->result, rv, "%s", op->opened.reason);
+        error_set(&op->result.error, rv, "%s", op->opened.reason);
     else if (r->is_whole ? !op->opened.has_end : op->opened.size < op->skipped + op->size)
-        store_fail(&op->result, ERR_CORRUPT, "it is truncated");
+        error_set(&op->result.error, ERR_CORRUPT, "it is truncated");
     /* An earlier attempt, whose response was lost, may have created the object that a writer has found. */
     if (op->verb == STORE_CREATE &&
         (rv == ERR_WRONG_KEY || rv == ERR_UNSUPPORTED_VERSION ||
-         (op->result.status == 0 &&
+         (op->result.error.code == 0 &&
           (op->opened.size != op->content.size ||
            (op->content.size > 0 && memcmp(op->result.body.data, op->content.data, op->content.size) != 0)))))
-        store_fail(&op->result, ERR_EXISTS, "another writer has created it");
+        error_set(&op->result.error, ERR_EXISTS, "another writer has created it");
 }
 
 static void on_opened(struct env_work *job)
@@ -182,7 +186,7 @@ static void on_opened(struct env_work *job)
     struct bucket_operation *op = end_job(job);
     if (op == NULL)
         return;
-    if (op->result.status != 0 || op->verb != STORE_GET)
+    if (op->result.error.code != 0 || op->verb != STORE_GET)
         finish(op);
     else
         complete(op, slice_retain(op->result.body, op->skipped,
@@ -227,7 +231,7 @@ static void call_store(struct bucket_operation *op)
     struct bucket *b = op->bucket;
     const char *protection = op->verb == STORE_DELETE ? bucket_protection(b, op->call.request.name) : NULL;
     if (protection != NULL) {
-        store_fail(&op->result, ERR_UNREACHABLE, "%s", protection);
+        error_set(&op->result.error, ERR_UNREACHABLE, "%s", protection);
         env_timer_start(b->env, &op->timer, 0, on_rejected);
         return;
     }
@@ -250,7 +254,7 @@ static bool retry(struct bucket_operation *op)
 {
     struct env *env = op->bucket->env;
     if (!op->result.is_transient ||
-        (op->result.status == ERR_PERMISSION && op->attempts >= PERMISSION_ATTEMPTS) ||
+        (op->result.error.code == ERR_PERMISSION && op->attempts >= PERMISSION_ATTEMPTS) ||
         (op->attempts > 1 && env_now_ms(env) - op->first_attempt_ms >= BUCKET_PATIENCE_MS))
         return false;
     uint64_t limit_ms = backoff_delay(BACKOFF_MIN_MS, BACKOFF_MAX_MS, op->attempts);
@@ -263,7 +267,7 @@ static void on_called(struct store_call *call, struct store_result *result)
 {
     struct bucket_operation *op = container_of(call, struct bucket_operation, call);
     struct bucket *b = op->bucket;
-    int status = result->status;
+    int status = result->error.code;
     op->result = *result;
     b->failures += status != 0 && status != ERR_EXISTS && status != ERR_NOT_FOUND;
     b->sent_bytes += status == 0 ? call->request.body.size : 0;
@@ -274,7 +278,7 @@ static void on_called(struct store_call *call, struct store_result *result)
         op->attempts = 0;
         call_store(op);
     } else if (status == ERR_NOT_FOUND && op->verb == STORE_CREATE) {
-        store_fail(&op->result, ERR_UNREACHABLE, "it existed, but could not be read");
+        error_set(&op->result.error, ERR_UNREACHABLE, "it existed, but could not be read");
         finish(op);
     } else if (status == 0 && call->request.verb == STORE_GET) {
         run_job(op, result->body.size, open_frames, on_opened);
@@ -305,8 +309,8 @@ static void on_sealed(struct env_work *job)
 
 static void reject(struct bucket_operation *op, int status)
 {
-    store_fail(&op->result, status, "it would exceed the limit of %d MiB for an object",
-               BUCKET_OBJECT_MAX_BYTES >> 20);
+    error_set(&op->result.error, status, "it would exceed the limit of %d MiB for an object",
+              BUCKET_OBJECT_MAX_BYTES >> 20);
     env_timer_start(op->bucket->env, &op->timer, 0, on_rejected);
 }
 
@@ -373,12 +377,11 @@ void bucket_delete(struct bucket *b, struct bucket_req *req, const char *name, b
     call_store(begin(b, req, STORE_DELETE, name, cb));
 }
 
-static void on_probed(void *data, int status, const char *message)
+static void on_probed(void *data, const struct error *error)
 {
     struct bucket_operation *op = data;
-    op->bucket->is_probed |= status == 0;
-    op->result.status = status;
-    snprintf(op->req->message, sizeof op->req->message, "%s", message);
+    op->bucket->is_probed |= error->code == 0;
+    op->result.error.code = error_copy(&op->req->error, error);
     complete(op, slice_none());
 }
 
@@ -428,7 +431,7 @@ static const char *create_store(const struct bucket_options *o, struct store **s
     return "it must be s3://BUCKET/PREFIX or file:///DIRECTORY";
 }
 
-int bucket_open(const struct bucket_options *o, struct bucket **bucket, char *message, size_t message_size)
+int bucket_open(const struct bucket_options *o, struct bucket **bucket, struct error *error)
 {
     const struct archive_config *c = o->config;
     struct bucket *b = memory_zalloc(sizeof *b);
@@ -439,15 +442,14 @@ int bucket_open(const struct bucket_options *o, struct bucket **bucket, char *me
     const char *fault = create_store(o, &b->store);
     /* The message omits the URL, into which someone may have put a secret. */
     if (fault != NULL) {
-        snprintf(message, message_size, "the archive's URL is invalid: %s", fault);
+        error_set(error, ERR_INVALID_CONFIG, "the archive's URL is invalid: %s", fault);
     } else if (b->keys.keys.failure != NULL) {
-        snprintf(message, message_size, "cannot use archive-key-file %s: %s", c->key_file,
-                 b->keys.keys.failure);
+        error_set(error, ERR_INVALID_CONFIG, "cannot use archive-key-file %s: %s", c->key_file,
+                  b->keys.keys.failure);
     } else if (b->keys.keys.ids.count == 0 && !c->is_unencrypted) {
-        snprintf(message, message_size,
-                 "the archive needs a key: set archive-key-file to a file with the output of `openssl rand "
-                 "-hex 32`, "
-                 "or decline encryption with archive-unencrypted");
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the archive needs a key: set archive-key-file to a file with the output of `openssl rand "
+                  "-hex 32`, or decline encryption with archive-unencrypted");
     } else {
         if (o->metrics != NULL)
             add_metrics(b, o->metrics);

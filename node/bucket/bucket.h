@@ -6,7 +6,7 @@
  *
  * A request calls its callback exactly once unless it is stopped, and never from inside the submitting call.
  * It retries transient failures, and gives up after about BUCKET_PATIENCE_MS without progress. The status is
- * 0 or one of these errors, and `message` then names the object, the cause and the remedy:
+ * 0 or one of these errors, and `error` then names the object, the cause and the remedy:
  *
  *   ERR_NOT_FOUND    The object does not exist.
  *   ERR_EXISTS       bucket_create found an object with other content.
@@ -26,10 +26,13 @@
 #include "node/base/metrics.h"
 #include "node/config/config.h"
 #include "node/env/env.h"
+#include "proto/error.h"
 
 enum {
     BUCKET_NAME_SIZE = 64,
-    BUCKET_MESSAGE_SIZE = 400,
+    /* No error of a request has a longer message, so callers may send and store it. */
+    BUCKET_MESSAGE_MAX = 399,
+
     BUCKET_OBJECT_MAX_BYTES = 256 << 20,
     BUCKET_PATIENCE_MS = 20000,
 };
@@ -44,10 +47,8 @@ struct bucket_options {
     const struct archive_config *config; /* The keys and credentials. Must outlive the bucket. */
 };
 
-/* Checks the URL and reads the key file, blocking, but sends no request. Returns 0, or ERR_INVALID_CONFIG and
- * a message for the operator. */
-int bucket_open(const struct bucket_options *options, struct bucket **bucket, char *message,
-                size_t message_size);
+/* Checks the URL and reads the key file, blocking, but sends no request. Returns 0 or ERR_INVALID_CONFIG. */
+int bucket_open(const struct bucket_options *options, struct bucket **bucket, struct error *error);
 /* No request may be pending. Accepts NULL. */
 void bucket_close(struct bucket *b);
 struct env *bucket_env(const struct bucket *b);
@@ -70,7 +71,7 @@ struct bucket_req {
     const char (*names)[BUCKET_NAME_SIZE];
     size_t name_count;
     bool has_more;
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct bucket_operation *operation; /* private */
 };
 typedef void (*bucket_cb)(struct bucket_req *req, int status);

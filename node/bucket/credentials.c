@@ -1,9 +1,9 @@
 /* A search is a chain of steps, each of which reads a file or sends a request, and ends in succeed or fail.
  */
-#include "node/bucket/aws.h"
 #include "node/bucket/credentials.h"
-#include "node/env/http_client.h"
+#include "node/bucket/aws.h"
 #include "node/env/compute.h"
+#include "node/env/http_client.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <ctype.h>
@@ -93,15 +93,15 @@ static void set_field(char *field, size_t size, const char *value)
 
 static void finish(struct credentials_source *s, const struct store_result *result)
 {
-    char quoted[STORE_REASON_SIZE + 16];
+    char quoted[ERROR_MESSAGE_SIZE];
     s->is_searching = false;
     explicit_bzero(&s->found, sizeof s->found);
     wipe(&s->headers);
-    if (result->status != 0) {
+    if (result->error.code != 0) {
         s->renew_ms = env_now_ms(s->env) + RETRY_MS;
         if (env_now_ms(s->env) < s->expires_ms)
             LOG(s->logger, LOG_WARN, "cannot renew the credentials for the bucket", "reason=%s",
-                logger_quote(quoted, sizeof quoted, result->reason));
+                logger_quote(quoted, sizeof quoted, result->error.message));
     }
     s->fetched(s->data, result);
 }
@@ -109,14 +109,14 @@ static void finish(struct credentials_source *s, const struct store_result *resu
 static void fail(struct credentials_source *s, bool is_transient, const char *detail)
 {
     struct store_result result = {.is_transient = is_transient};
-    store_fail(&result, is_transient ? ERR_UNREACHABLE : ERR_PERMISSION, "%s gave no credentials: %s",
-               s->origin, detail);
+    error_set(&result.error, is_transient ? ERR_UNREACHABLE : ERR_PERMISSION, "%s gave no credentials: %s",
+              s->origin, detail);
     finish(s, &result);
 }
 
 static void fail_without_source(struct credentials_source *s)
 {
-    finish(s, &(struct store_result){.status = ERR_PERMISSION, .reason = NO_CREDENTIALS});
+    finish(s, &(struct store_result){.error = {.code = ERR_PERMISSION, .message = NO_CREDENTIALS}});
 }
 
 /* `expiration` is a time such as "2030-01-31T12:00:00Z", or NULL. */
@@ -149,7 +149,10 @@ static void run_read(struct env_work *work)
     if ((s->file.status = env_file_open(s->env, s->file.path, ENV_READ, &file)) != 0)
         return;
     ssize_t size = env_file_read(file, s->file.text, DOCUMENT_MAX_BYTES, 0);
-    s->file.status = size < 0 ? (int)size : size == DOCUMENT_MAX_BYTES ? ERR_TOO_LARGE : 0;
+    if (size < 0)
+        s->file.status = (int)size;
+    else
+        s->file.status = size == DOCUMENT_MAX_BYTES ? ERR_TOO_LARGE : 0;
     env_file_close(s->env, file);
 }
 
@@ -180,7 +183,8 @@ static void read_file(struct credentials_source *s, const char *directory, const
 static void fail_to_read(struct credentials_source *s, const char *reason)
 {
     struct store_result result = {0};
-    store_fail(&result, ERR_PERMISSION, "cannot get credentials with the file %s: %s", s->file.path, reason);
+    error_set(&result.error, ERR_PERMISSION, "cannot get credentials with the file %s: %s", s->file.path,
+              reason);
     finish(s, &result);
 }
 

@@ -217,17 +217,17 @@ static void run_job(struct env_work *work)
     enum store_verb verb = j->request.verb;
     int rv = functions[verb](j);
     if (rv == ERR_NOT_FOUND && verb == STORE_GET)
-        store_fail(&j->result, rv, "it does not exist");
+        error_set(&j->result.error, rv, "it does not exist");
     else if (rv == ERR_EXISTS && verb == STORE_CREATE)
-        store_fail(&j->result, rv, "it exists");
+        error_set(&j->result.error, rv, "it exists");
     else if (rv == ERR_NOT_FOUND)
-        store_fail(&j->result, ERR_UNREACHABLE, "the directory %s does not exist; create or mount it",
-                   j->store->root);
+        error_set(&j->result.error, ERR_UNREACHABLE, "the directory %s does not exist; create or mount it",
+                  j->store->root);
     else if (rv == ERR_TOO_LARGE && verb == STORE_GET)
-        store_fail(&j->result, ERR_CORRUPT, "it is larger than any object of an archive");
+        error_set(&j->result.error, ERR_CORRUPT, "it is larger than any object of an archive");
     else if (rv != 0)
-        store_fail(&j->result, rv == ERR_PERMISSION ? rv : ERR_UNREACHABLE, "%s; check the directory %s",
-                   rv == ERR_NO_SPACE ? "its file system is full" : error_text(rv), j->store->root);
+        error_set(&j->result.error, rv == ERR_PERMISSION ? rv : ERR_UNREACHABLE, "%s; check the directory %s",
+                  rv == ERR_NO_SPACE ? "its file system is full" : error_text(rv), j->store->root);
     j->result.is_transient = rv == ERR_IO || rv == ERR_TOO_MANY_FILES;
 }
 
@@ -315,8 +315,8 @@ static void on_progress_check(struct env_timer *timer)
         watch_progress(j, progress_of(j));
         return;
     }
-    store_fail(&result, ERR_UNREACHABLE, "the directory %s does not respond; check its file system",
-               j->store->root);
+    error_set(&result.error, ERR_UNREACHABLE, "the directory %s does not respond; check its file system",
+              j->store->root);
     stop(&j->store->base, call);
     call->done(call, &result);
 }

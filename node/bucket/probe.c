@@ -17,18 +17,17 @@ struct race {
 
 struct probe {
     struct bucket *bucket;
-    void (*done)(void *data, int status, const char *message);
+    void (*done)(void *data, const struct error *error);
     void *data;
     struct race races[RACES];
     unsigned pending;
-    int status;
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
 };
 
 static void end_race(struct probe *p)
 {
     if (--p->pending == 0)
-        p->done(p->data, p->status, p->message);
+        p->done(p->data, &p->error);
 }
 
 /* A failed deletion only leaves a few bytes behind, and does not affect the result. */
@@ -45,16 +44,14 @@ static void on_created(struct bucket_req *req, int status)
     struct probe *p = r->probe;
     r->winners += status == 0;
     r->losers += status == ERR_EXISTS;
-    if (status != 0 && status != ERR_EXISTS && p->status == 0) {
-        p->status = status;
-        memcpy(p->message, req->message, sizeof p->message);
-    }
+    if (status != 0 && status != ERR_EXISTS && p->error.code == 0)
+        error_copy(&p->error, &req->error);
     if (--r->pending > 0)
         return;
     if (r->winners > 1 || r->losers == WRITERS) {
-        p->status = ERR_UNSUPPORTED;
-        snprintf(
-            p->message, sizeof p->message,
+
+        error_set(
+            &p->error, ERR_UNSUPPORTED,
             "%u of %d concurrent writers have created the same object, so the store's conditional writes "
             "(If-None-Match) are unreliable; upgrade the server, or use another",
             r->winners, WRITERS);
@@ -66,7 +63,7 @@ static void on_created(struct bucket_req *req, int status)
 }
 
 struct probe *probe_create(struct bucket *b, struct env *env,
-                           void (*done)(void *data, int status, const char *message), void *data)
+                           void (*done)(void *data, const struct error *error), void *data)
 {
     struct probe *p = memory_alloc(sizeof *p);
     *p = (struct probe){.bucket = b, .done = done, .data = data, .pending = RACES};

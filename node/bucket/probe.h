@@ -9,9 +9,10 @@
 
 struct probe;
 
-/* `done` runs once unless the probe is destroyed first, and never from inside this call. */
+/* `done` runs once unless the probe is destroyed first, and never from inside this call. The error's code is
+ * 0 after a success. */
 struct probe *probe_create(struct bucket *b, struct env *env,
-                           void (*done)(void *data, int status, const char *message), void *data);
+                           void (*done)(void *data, const struct error *error), void *data);
 void probe_destroy(struct probe *p);
 
 #endif

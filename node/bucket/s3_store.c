@@ -113,8 +113,8 @@ static void explain_error(struct s3_store *s, const struct http_outcome *respons
         status != 400)
         if (!aws_xml_text(response->body, NULL, "Endpoint", detail, sizeof detail))
             aws_xml_text(response->body, NULL, "Message", detail, sizeof detail);
-    store_fail(result, e.status, "%s (%s responded with %u%s%s%s%s)", e.advice, s->location.host, status,
-               code[0] != '\0' ? " " : "", code, detail[0] != '\0' ? ": " : "", detail);
+    error_set(&result->error, e.status, "%s (%s responded with %u%s%s%s%s)", e.advice, s->location.host,
+              status, code[0] != '\0' ? " " : "", code, detail[0] != '\0' ? ": " : "", detail);
     result->is_transient = e.is_transient;
 }
 
@@ -128,7 +128,8 @@ static bool parse_listing(struct attempt *a, struct slice xml, struct store_resu
     /* The page of a web server or a proxy must not pass for an empty archive. */
     if (!aws_xml_text(xml, NULL, "IsTruncated", truncated, sizeof truncated) ||
         memmem(xml.data, xml.size, "</ListBucketResult>", strlen("</ListBucketResult>")) == NULL) {
-        store_fail(result, ERR_UNREACHABLE, "%s responded with no S3 listing; check the endpoint", l->host);
+        error_set(&result->error, ERR_UNREACHABLE, "%s responded with no S3 listing; check the endpoint",
+                  l->host);
         return false;
     }
     strcpy(previous, r->after);
@@ -140,8 +141,8 @@ static bool parse_listing(struct attempt *a, struct slice xml, struct store_resu
         if (result->names.size == size_before)
             continue;
         if (strcmp(name, previous) <= 0) {
-            store_fail(result, ERR_UNSUPPORTED,
-                       "%s does not list names in order; use a general purpose bucket", l->host);
+            error_set(&result->error, ERR_UNSUPPORTED,
+                      "%s does not list names in order; use a general purpose bucket", l->host);
             return false;
         }
         strcpy(previous, name);
@@ -151,7 +152,8 @@ static bool parse_listing(struct attempt *a, struct slice xml, struct store_resu
         return false;
     aws_xml_text(xml, NULL, "NextContinuationToken", token, sizeof token);
     if (token[0] == '\0' || (a->page_token != NULL && strcmp(token, a->page_token) == 0)) {
-        store_fail(result, ERR_UNREACHABLE, "%s responded with a listing that cannot be continued", l->host);
+        error_set(&result->error, ERR_UNREACHABLE, "%s responded with a listing that cannot be continued",
+                  l->host);
         return false;
     }
     free(a->page_token);
@@ -173,22 +175,22 @@ static void on_response(void *data, const struct http_outcome *response)
     if (status >= 300)
         aws_xml_text(response->body, NULL, "Code", code, sizeof code);
     if (status == 0) {
-        store_fail(&result, ERR_UNREACHABLE, "no response from %s: %s; check %s", host, response->error,
-                   response->is_untrusted ? "its TLS certificate and archive-ca-file"
-                                          : "the endpoint and the network");
+        error_set(&result.error, ERR_UNREACHABLE, "no response from %s: %s; check %s", host, response->error,
+                  response->is_untrusted ? "its TLS certificate and archive-ca-file"
+                                         : "the endpoint and the network");
         result.is_transient = !response->is_untrusted;
     } else if (status == 404 && strcmp(code, "NoSuchKey") == 0 && r->verb != STORE_PUT &&
                r->verb != STORE_CREATE) {
         if (r->verb == STORE_GET)
-            store_fail(&result, ERR_NOT_FOUND, "it does not exist");
+            error_set(&result.error, ERR_NOT_FOUND, "it does not exist");
     } else if (status == 412 && r->verb == STORE_CREATE) {
-        store_fail(&result, ERR_EXISTS, "it exists");
+        error_set(&result.error, ERR_EXISTS, "it exists");
     } else if (status == 416 && r->verb == STORE_GET) {
         /* The range begins after the object's end, so the result is empty. */
     } else if (status >= 300) {
         explain_error(a->store, response, code, &result);
     } else if (r->verb == STORE_GET && status != 206 && r->position > 0) {
-        store_fail(&result, ERR_UNSUPPORTED, "%s ignores the range of a read; use another server", host);
+        error_set(&result.error, ERR_UNSUPPORTED, "%s ignores the range of a read; use another server", host);
     } else if (r->verb == STORE_GET) {
         result.body = slice_ref(response->body);
     } else if (r->verb == STORE_LIST && parse_listing(a, response->body, &result)) {
@@ -330,7 +332,7 @@ static void on_credentials(void *data, const struct store_result *result)
         struct attempt *a = LIST_ITEM(list_first(&waiting), struct attempt, node);
         list_remove(&a->node);
         a->failure = *result;
-        if (result->status == 0)
+        if (result->error.code == 0)
             send_or_wait(a);
         else
             env_defer(s->env, &a->task, report_failure); /* A callback may destroy the store. */

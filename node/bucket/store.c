@@ -1,21 +1,11 @@
 #include "node/bucket/store.h"
 #include <ctype.h>
-#include <stdarg.h>
 #include <stdio.h>
 
 void store_result_close(struct store_result *result)
 {
     slice_unref(&result->body);
     bytes_close(&result->names);
-}
-
-void store_fail(struct store_result *result, int status, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(result->reason, sizeof result->reason, format, arguments);
-    va_end(arguments);
-    result->status = status;
 }
 
 void store_add_name(struct store_result *result, const char *folder, const char *file)

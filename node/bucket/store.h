@@ -6,7 +6,6 @@
 #include "node/bucket/bucket.h"
 
 enum store_verb { STORE_PUT, STORE_CREATE, STORE_GET, STORE_LIST, STORE_DELETE, STORE_VERBS };
-enum { STORE_REASON_SIZE = 304 };
 
 struct store_request {
     enum store_verb verb;
@@ -20,16 +19,15 @@ struct store_request {
 };
 
 struct store_result {
-    int status;        /* One of those in bucket.h. STORE_CREATE gives ERR_EXISTS for any existing object. */
-    bool is_transient; /* Another attempt may succeed. */
-    char reason[STORE_REASON_SIZE];
+    /* Its code is one of those in bucket.h. STORE_CREATE gives ERR_EXISTS for any existing object. */
+    struct error error;
+    bool is_transient;  /* Another attempt may succeed. */
     struct slice body;  /* No one else uses these bytes. */
     struct bytes names; /* Of BUCKET_NAME_SIZE bytes each. */
     bool has_more;
 };
 void store_result_close(struct store_result *result);
-__attribute__((format(printf, 3, 4))) void store_fail(struct store_result *result, int status,
-                                                      const char *format, ...);
+
 /* Appends folder + file to the names, unless the bucket cannot have written it. */
 void store_add_name(struct store_result *result, const char *folder, const char *file);
 

@@ -147,7 +147,7 @@ size_t leader_full_chunk_bytes(const struct partition *p)
 void leader_note_uploaded(struct tiering_work *w, const struct remote_change *change, const char *failure)
 {
     struct partition *p = w->partition;
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     tiering_step_later(w);
     if (change == NULL) {
         if (w->failures == 0)

@@ -144,7 +144,7 @@ static struct upload *create(struct tiering_work *w, enum remote_change_kind kin
 
 static void on_stored(struct remote_put *req, int status)
 {
-    finish(container_of(req, struct upload, put), status == 0 ? NULL : req->message);
+    finish(container_of(req, struct upload, put), status == 0 ? NULL : req->error.message);
 }
 
 static void store(struct upload *u)

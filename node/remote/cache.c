@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
 #include "node/bucket/envelope.h"
-#include "node/env/sabotage.h"
 #include "node/env/compute.h"
+#include "node/env/sabotage.h"
 #include "node/remote/internal.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
@@ -30,8 +30,7 @@ struct block_download {
     struct bucket_req req;
     size_t source;
     uint64_t successes; /* The cache's count at the start. */
-    int status;         /* The most telling failure so far. */
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error; /* The most telling failure so far. */
 
     /* The job uses only these fields. */
     struct env_work job;
@@ -109,16 +108,21 @@ static void remove_entry(struct range_cache *c, struct range_entry *e)
     free(e);
 }
 
+static struct list *list_of_settled(struct range_cache *c, const struct range_entry *e)
+{
+    if (e->state == RANGE_FAILED)
+        return &c->blocks;
+    if (e->range.kind == RANGE_LISTING)
+        return &c->listings;
+    return e->is_prefetched ? &c->prefetched : &c->blocks;
+}
+
 static void touch(struct remote_store *s, struct range_entry *e)
 {
     struct range_cache *c = &s->cache;
     e->used_ms = env_now_ms(s->env);
     list_remove(&e->node);
-    list_push(e->state == RANGE_FAILED         ? &c->blocks
-              : e->range.kind == RANGE_LISTING ? &c->listings
-              : e->is_prefetched               ? &c->prefetched
-                                               : &c->blocks,
-              &e->node);
+    list_push(list_of_settled(c, e), &e->node);
 }
 
 static struct range_entry *look_up(struct remote_store *s, const struct remote_range *range)
@@ -209,7 +213,7 @@ static void succeed(struct block_download *d)
     e->content = d->content;
     s->cache.is_failing = false;
     s->cache.successes++;
-    remote_store_note_read(s, e, 0, NULL);
+    remote_store_note_read(s, e, NULL);
     end_download(s, e);
     settle(s, e, NULL);
 }
@@ -241,25 +245,24 @@ static void fail(struct block_download *d)
 {
     struct remote_store *s = d->store;
     struct range_entry *e = d->entry;
-    if (d->status == ERR_CORRUPT && d->range.part.level <= REMOTE_CHUNK &&
+    if (d->error.code == ERR_CORRUPT && d->range.part.level <= REMOTE_CHUNK &&
         env_sabotaged(s->env, SABOTAGE_REMOTE_CORRUPTION_SERVED)) {
         accept_corruption(d);
         return;
     }
-    remote_store_note_read(s, e, d->status, d->message);
-    settle(s, e, d->message);
-    if ((d->status == ERR_UNREACHABLE || d->status == ERR_PERMISSION) && d->successes == s->cache.successes)
-        fail_queue(s, d->message);
+    remote_store_note_read(s, e, &d->error);
+    settle(s, e, d->error.message);
+    if ((d->error.code == ERR_UNREACHABLE || d->error.code == ERR_PERMISSION) &&
+        d->successes == s->cache.successes)
+        fail_queue(s, d->error.message);
     end_download(s, e);
 }
 
 /* Keeps the failure that tells the most. An object is missing only if every archive lacks it. */
-static void note_failure(struct block_download *d, int status, const char *message)
+static void note_failure(struct block_download *d, const struct error *error)
 {
-    if (d->status == 0 || (d->status == ERR_NOT_FOUND && status != ERR_NOT_FOUND)) {
-        d->status = status;
-        snprintf(d->message, sizeof d->message, "%s", message);
-    }
+    if (d->error.code == 0 || (d->error.code == ERR_NOT_FOUND && error->code != ERR_NOT_FOUND))
+        error_copy(&d->error, error);
 }
 
 static void on_downloaded(struct bucket_req *req, int status);
@@ -267,14 +270,14 @@ static void on_downloaded(struct bucket_req *req, int status);
 static void try_next_source(struct block_download *d)
 {
     const struct remote_part *part = &d->range.part;
-    char name[BUCKET_NAME_SIZE], reason[BUCKET_MESSAGE_SIZE - 100], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
     struct bucket *bucket;
     int status;
     remote_object_name(d->range.raft_group_id, part->object, name);
-    while ((status = remote_store_source(d->store, d->source++, &bucket, reason, sizeof reason)) ==
-           ERR_INVALID_CONFIG) {
-        snprintf(message, sizeof message, "cannot read the object %s: %s", name, reason);
-        note_failure(d, status, message);
+    while ((status = remote_store_source(d->store, d->source++, &bucket, &error)) == ERR_INVALID_CONFIG) {
+        error_wrap(&error, "cannot read the object %s", name);
+        note_failure(d, &error);
     }
     if (status != 0) {
         fail(d);
@@ -315,7 +318,8 @@ static void verify(struct env_work *job)
 static void on_verified(struct env_work *job)
 {
     struct block_download *d = container_of(job, struct block_download, job);
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
     d->has_job = false;
     if (d->store == NULL) {
         content_close(&d->content);
@@ -326,10 +330,10 @@ static void on_verified(struct env_work *job)
         succeed(d);
     } else {
         content_close(&d->content);
-        snprintf(message, sizeof message, "cannot read the object %s: its content at byte %u is corrupt",
-                 remote_object_name(d->range.raft_group_id, d->range.part.object, name),
-                 d->range.part.position);
-        note_failure(d, ERR_CORRUPT, message);
+        error_set(&error, ERR_CORRUPT, "cannot read the object %s: its content at byte %u is corrupt",
+                  remote_object_name(d->range.raft_group_id, d->range.part.object, name),
+                  d->range.part.position);
+        note_failure(d, &error);
         try_next_source(d);
     }
 }
@@ -338,7 +342,7 @@ static void on_downloaded(struct bucket_req *req, int status)
 {
     struct block_download *d = container_of(req, struct block_download, req);
     if (status != 0) {
-        note_failure(d, status, req->message);
+        note_failure(d, &req->error);
         try_next_source(d);
         return;
     }

@@ -46,7 +46,7 @@ struct range_entry {
     struct remote_range range; /* This field and the next three are read-only. */
     enum range_state state;
     struct range_content content;
-    char *message; /* Why it has FAILED. */
+    char *message; /* Why it has FAILED. The code is always ERR_REMOTE_UNAVAILABLE. */
 
     struct range_key key;
     UT_hash_handle hh;

@@ -1,7 +1,6 @@
 /* Each object takes these steps, and leaves them as soon as the target has it intact with the current key:
  *
- *   check the key -> read the target -> read each source, then its spares, until one has it -> write and read
- * back
+ *   check the key -> read the target -> read each source, then its spares -> write and read back
  *
  * If the target has the only copy, a spare is written and read back before it, and deleted afterwards. */
 #include "node/remote/copier.h"
@@ -23,7 +22,7 @@ struct remote_copy {
     void (*cb)(struct remote_copier *c, int status);
     bool is_stopping;
     uint64_t first_byte;
-    char first_loss[BUCKET_MESSAGE_SIZE];
+    struct error first_loss;
     struct remote_walk walk;
     struct bucket_req get;
     struct remote_put put;
@@ -31,7 +30,7 @@ struct remote_copy {
 
     /* The current object. */
     size_t next_source; /* 0 while the target is read. It counts the sources again for their spares. */
-    int failure;        /* The most significant error so far, which the copier's message explains. */
+    int failure;        /* The most significant error so far, which the copier's error explains. */
     bool has_old_key;
     unsigned writes;
     bool lacks_children;          /* The walk could not read this page. */
@@ -52,11 +51,6 @@ static void read_source(struct remote_copy *k);
 static bool is_loss(int status)
 {
     return status == ERR_NOT_FOUND || status == ERR_CORRUPT || status == ERR_WRONG_KEY;
-}
-
-static void set_message(struct remote_copy *k, const char *message)
-{
-    snprintf(k->copier->message, sizeof k->copier->message, "%s", message);
 }
 
 static void destroy(struct remote_copy *k)
@@ -84,8 +78,15 @@ static void finish(struct remote_copy *k, int status)
 {
     struct remote_copier *c = k->copier;
     void (*cb)(struct remote_copier * c, int status) = k->cb;
+    c->error.code = status;
     remote_copier_stop(c);
     cb(c, status);
+}
+
+/* Ends the copy at an obstacle that can end by itself. */
+static void interrupt(struct remote_copy *k, const char *reason)
+{
+    finish(k, error_set(&k->copier->error, ERR_UNREACHABLE, "%s", reason));
 }
 
 static void next_object(struct remote_copy *k)
@@ -96,14 +97,14 @@ static void next_object(struct remote_copy *k)
         c->done_bytes = k->part.end_byte - k->first_byte;
     }
     slice_unref(&k->content);
-    set_message(k, k->first_loss);
+    error_copy(&c->error, &k->first_loss);
     if (k->is_stopping)
         finish(k, ERR_CANCELED);
     else
         remote_walk_next(&k->walk, on_walked);
 }
 
-/* The copier's message explains the status. */
+/* The copier's error explains the status. */
 static void fail_object(struct remote_copy *k, int status)
 {
     if (!is_loss(status)) {
@@ -111,7 +112,7 @@ static void fail_object(struct remote_copy *k, int status)
         return;
     }
     if (k->copier->lost_objects++ == 0)
-        snprintf(k->first_loss, sizeof k->first_loss, "%s", k->copier->message);
+        error_copy(&k->first_loss, &k->copier->error);
     next_object(k);
 }
 
@@ -141,14 +142,13 @@ static void on_written(struct remote_put *req, int status)
         } else if (k->has_spare) {
             bucket_delete(k->copier->target, &k->get, k->spare, on_spare_deleted);
         } else if (k->lacks_children) {
-            set_message(k, "a page has been restored from its spare; the next attempt copies what it lists");
-            finish(k, ERR_UNREACHABLE);
+            interrupt(k, "a page has been restored from its spare; the next attempt copies what it lists");
         } else {
             next_object(k);
         }
         return;
     }
-    set_message(k, req->message);
+    error_copy(&k->copier->error, &req->error);
     if (k->has_spare || k->writes < WRITE_ATTEMPTS) {
         uint64_t pause_ms = backoff_delay(RETRY_MIN_MS, RETRY_MAX_MS, k->writes);
         env_timer_start(k->copier->env, &k->timer, pause_ms * NS_PER_MS, write_object);
@@ -164,8 +164,7 @@ static void write_object(struct env_timer *timer)
     struct remote_copy *k = container_of(timer, struct remote_copy, timer);
     struct remote_copier *c = k->copier;
     if (k->writes++ == 0 && !remote_store_is_writable(c->store)) {
-        set_message(k, "the node may not write to the archive yet; see `flotilla backup status`");
-        finish(k, ERR_UNREACHABLE);
+        interrupt(k, "the node may not write to the archive yet; see `flotilla backup status`");
         return;
     }
     /* Another cluster may lack the new key. Once the spare exists, the replacement must be completed. */
@@ -173,8 +172,7 @@ static void write_object(struct env_timer *timer)
     const char *protection =
         bucket_protection(c->target, remote_object_name(c->target_group, k->part.object, name));
     if (needs_spare(k) && protection != NULL) {
-        set_message(k, protection);
-        finish(k, ERR_UNREACHABLE);
+        interrupt(k, protection);
         return;
     }
     if (needs_spare(k) && k->writes == 1)
@@ -188,12 +186,13 @@ static void write_object(struct env_timer *timer)
 /* ---- reading ---- */
 
 /* An object is lost only if no archive may still deliver it. That the target lacks it explains nothing. */
-static void note_failure(struct remote_copy *k, int status, const char *message)
+static void note_failure(struct remote_copy *k, const struct error *error)
 {
+    const int status = error->code;
     slice_unref(&k->content);
     if (k->failure == 0 || (is_loss(k->failure) && !is_loss(status)) || k->failure == ERR_NOT_FOUND) {
         k->failure = status;
-        set_message(k, message);
+        error_copy(&k->copier->error, error);
     }
     if (k->next_source == 0 && !is_loss(status))
         finish(k, status);
@@ -210,14 +209,15 @@ static void verify(struct env_work *job)
 static void on_verified(struct env_work *job)
 {
     struct remote_copy *k = container_of(job, struct remote_copy, job);
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
     k->has_job = false;
     if (k->copier == NULL) {
         destroy(k);
     } else if (k->verdict != 0) {
-        snprintf(message, sizeof message, "the object %s is corrupt",
-                 remote_object_name(k->copier->source_group, k->part.object, name));
-        note_failure(k, ERR_CORRUPT, message);
+        error_set(&error, ERR_CORRUPT, "the object %s is corrupt",
+                  remote_object_name(k->copier->source_group, k->part.object, name));
+        note_failure(k, &error);
     } else if (k->next_source == 0 && !k->has_old_key) {
         next_object(k);
     } else {
@@ -229,7 +229,7 @@ static void on_read(struct bucket_req *req, int status)
 {
     struct remote_copy *k = req->data;
     if (status != 0) {
-        note_failure(k, status, req->message);
+        note_failure(k, &req->error);
         return;
     }
     k->content = req->content;
@@ -260,7 +260,7 @@ static void on_spares_listed(struct bucket_req *req, int status)
     k->next_source++;
     k->spare[0] = '\0';
     if (status == ERR_UNREACHABLE)
-        note_failure(k, status, req->message);
+        note_failure(k, &req->error);
     else
         read_source(k);
 }
@@ -300,7 +300,7 @@ static void on_key_checked(struct bucket_req *req, int status)
     else if (status == 0)
         get(k, k->copier->target, k->copier->target_group, BUCKET_WHOLE, on_read);
     else
-        note_failure(k, status, req->message);
+        note_failure(k, &req->error);
 }
 
 /* ---- the walk ---- */
@@ -322,7 +322,7 @@ static void on_walked(struct remote_walk *w, int status)
     if (status != 0) {
         /* The next walk would not find a restored page under another Raft group's id. */
         k->next_source = c->sources.count * (c->source_group == c->target_group ? 1 : 2);
-        set_message(k, w->message);
+        error_copy(&c->error, &w->error);
         read_source(k);
     } else if (k->part.end_offset <= c->checked_offset) {
         get(k, c->target, c->target_group, 1, on_key_checked);
@@ -339,7 +339,7 @@ void remote_copier_start(struct remote_copier *c, const struct remote_log *log,
     k->cb = cb;
     k->first_byte = log->first_byte;
     c->done_bytes = c->lost_objects = 0;
-    c->message[0] = '\0';
+    error_clear(&c->error);
     remote_walk_start(&k->walk, c->env, c->sources, c->source_group, log);
     k->walk.data = k->get.data = k->put.data = k;
     remote_walk_next(&k->walk, on_walked);

@@ -24,9 +24,9 @@ struct remote_copier {
     int64_t checked_offset;
 
     /* Read-only. */
-    uint64_t done_bytes;               /* The progress, in the unit of remote_log_bytes. */
-    unsigned lost_objects;             /* Those that no archive has intact. */
-    char message[BUCKET_MESSAGE_SIZE]; /* Names the current obstacle, or else the first lost object. */
+    uint64_t done_bytes;   /* The progress, in the unit of remote_log_bytes. */
+    unsigned lost_objects; /* Those that no archive has intact. */
+    struct error error;    /* Names the current obstacle, or else the first lost object. */
 
     struct remote_copy *copy; /* Private; NULL while the copier is idle. */
 };

@@ -14,7 +14,7 @@ enum { REMOTE_DAMAGES_MAX = 16, REMOTE_STREAMS_MAX = 64, REMOTE_METRICS = 9 };
 struct remote_problem {
     uint64_t until_ms, recheck_ms;
     struct remote_range range; /* That of a failed read. */
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
 };
 
 /* A reader, as recognized by its offsets. */
@@ -71,17 +71,15 @@ struct remote_store {
 /* ---- store.c ---- */
 
 /* Gets the archive that reads try in place `index`. Returns 0, ERR_NOT_FOUND after the last one, or
- * ERR_INVALID_CONFIG and a message. */
-int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, char *message,
-                        size_t message_size);
+ * ERR_INVALID_CONFIG. */
+int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, struct error *error);
 
 /* ---- problems.c ---- */
 
-/* These two record the result of a transfer for the log, the metrics and the health. `status` is one of
- * bucket.h. */
-void remote_store_note_read(struct remote_store *s, const struct range_entry *e, int status,
-                            const char *message);
-void remote_store_note_write(struct remote_store *s, int status, const char *message);
+/* These two record the result of a transfer for the log, the metrics and the health. `error` is NULL after
+ * a success. That of a read is one of bucket.h. */
+void remote_store_note_read(struct remote_store *s, const struct range_entry *e, const struct error *error);
+void remote_store_note_write(struct remote_store *s, const struct error *error);
 void remote_problems_close(struct remote_store *s);
 
 /* ---- reader.c ---- */

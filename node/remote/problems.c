@@ -95,10 +95,11 @@ void remote_problems_close(struct remote_store *s)
 
 /* ---- results ---- */
 
-static void show(struct remote_store *s, struct remote_problem *p, uint64_t duration_ms, const char *message)
+static void show(struct remote_store *s, struct remote_problem *p, uint64_t duration_ms,
+                 const struct error *error)
 {
     p->until_ms = env_now_ms(s->env) + duration_ms;
-    snprintf(p->message, sizeof p->message, "%s", message);
+    error_copy(&p->error, error);
     recheck_later(s, p);
     if (!env_timer_running(&s->tick))
         env_timer_start(s->env, &s->tick, TICK_MS * NS_PER_MS, on_tick);
@@ -120,9 +121,9 @@ static void clear_damage(struct remote_store *s, const struct range_key *key)
 }
 
 static void add_damage(struct remote_store *s, const struct range_entry *e, bool is_missing,
-                       const char *message)
+                       const struct error *error)
 {
-    char name[BUCKET_NAME_SIZE], quoted[2 * BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE], quoted[ERROR_MESSAGE_SIZE];
     struct remote_damage *d = s->damages;
     clear_damage(s, &e->key);
     for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
@@ -131,13 +132,13 @@ static void add_damage(struct remote_store *s, const struct range_entry *e, bool
     d->key = e->key;
     d->problem.range = e->range;
     d->is_missing = is_missing;
-    show(s, &d->problem, is_missing ? MISSING_SHOWN_MS : CORRUPT_SHOWN_MS, message);
+    show(s, &d->problem, is_missing ? MISSING_SHOWN_MS : CORRUPT_SHOWN_MS, error);
     remote_object_name(e->range.raft_group_id, e->range.part.object, name);
     LOG_LIMITED(&s->log_limit, env_now_ms(s->env), name, s->logger, LOG_ERROR,
                 "remote object is corrupt or missing", "object=%s reason=%s", name,
-                logger_quote(quoted, sizeof quoted, message));
+                logger_quote(quoted, sizeof quoted, error->message));
     if (s->watcher != NULL)
-        s->watcher(s->watcher_data, name, &e->range.part, message);
+        s->watcher(s->watcher_data, name, &e->range.part, error);
 }
 
 void remote_store_watch(struct remote_store *s, remote_damage_cb cb, void *data)
@@ -146,18 +147,18 @@ void remote_store_watch(struct remote_store *s, remote_damage_cb cb, void *data)
     s->watcher_data = data;
 }
 
-static void add_failure(struct remote_store *s, struct remote_problem *p, const char *message)
+static void add_failure(struct remote_store *s, struct remote_problem *p, const struct error *error)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
-    show(s, p, p == &s->read_failure ? READ_FAILURE_SHOWN_MS : WRITE_FAILURE_SHOWN_MS, message);
+    char quoted[ERROR_MESSAGE_SIZE];
+    show(s, p, p == &s->read_failure ? READ_FAILURE_SHOWN_MS : WRITE_FAILURE_SHOWN_MS, error);
     LOG_LIMITED(&s->log_limit, env_now_ms(s->env), p == &s->read_failure ? "read" : "write", s->logger,
                 LOG_WARN, "remote storage is failing", "reason=%s",
-                logger_quote(quoted, sizeof quoted, message));
+                logger_quote(quoted, sizeof quoted, error->message));
 }
 
-void remote_store_note_read(struct remote_store *s, const struct range_entry *e, int status,
-                            const char *message)
+void remote_store_note_read(struct remote_store *s, const struct range_entry *e, const struct error *error)
 {
+    const int status = error != NULL ? error->code : 0;
     const bool is_damage = status == ERR_CORRUPT || status == ERR_NOT_FOUND;
     s->counts.read_failures += status != 0;
     if (status == 0) {
@@ -169,20 +170,20 @@ void remote_store_note_read(struct remote_store *s, const struct range_entry *e,
             s->read_failure.until_ms = 0;
     } else if (is_damage) {
         if (!is_exempt(s, &e->range))
-            add_damage(s, e, status == ERR_NOT_FOUND, message);
+            add_damage(s, e, status == ERR_NOT_FOUND, error);
     } else {
         s->read_failure.range = e->range;
-        add_failure(s, &s->read_failure, message);
+        add_failure(s, &s->read_failure, error);
     }
 }
 
-void remote_store_note_write(struct remote_store *s, int status, const char *message)
+void remote_store_note_write(struct remote_store *s, const struct error *error)
 {
-    s->counts.write_failures += status != 0;
-    if (status == 0)
+    s->counts.write_failures += error != NULL;
+    if (error == NULL)
         s->write_failure.until_ms = 0;
     else
-        add_failure(s, &s->write_failure, message);
+        add_failure(s, &s->write_failure, error);
 }
 
 void remote_store_forget(struct remote_store *s, uint64_t raft_group_id, int64_t offset)
@@ -202,6 +203,6 @@ struct remote_store_health remote_store_health(const struct remote_store *s)
     for (size_t i = 0; i < REMOTE_DAMAGES_MAX; i++)
         if (s->damages[i].problem.until_ms > damage->until_ms)
             damage = &s->damages[i].problem;
-    return (struct remote_store_health){is_shown(s, damage) ? damage->message : NULL,
-                                        is_shown(s, failure) ? failure->message : NULL};
+    return (struct remote_store_health){is_shown(s, damage) ? damage->error.message : NULL,
+                                        is_shown(s, failure) ? failure->error.message : NULL};
 }

@@ -2,8 +2,8 @@
  * can be unmounted at any time. Unless the previous write succeeded, it is also checked first, so that
  * retries do not fill the disk beneath the mount point. */
 #include "node/base/assert.h"
-#include "node/env/sabotage.h"
 #include "node/env/compute.h"
+#include "node/env/sabotage.h"
 #include "node/remote/internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -34,19 +34,22 @@ static void free_operation(struct remote_put_operation *op)
     free(op);
 }
 
-/* `message` is NULL after a success. */
-static void finish(struct remote_put_operation *op, const char *message)
+/* `cause` is NULL after a success. */
+static void finish(struct remote_put_operation *op, const struct error *cause)
 {
     struct remote_store *s = op->store;
     struct remote_put *req = op->req;
     void (*cb)(struct remote_put * req, int status) = op->cb;
-    int status = message == NULL ? 0 : ERR_REMOTE_UNAVAILABLE;
-    snprintf(req->message, sizeof req->message, "%s", message != NULL ? message : "");
+    int status = cause == NULL ? 0 : ERR_REMOTE_UNAVAILABLE;
+    error_clear(&req->error);
+    if (cause != NULL)
+        error_set(&req->error, status, "%s", error_describe(cause));
+
     s->pending_writes--;
     s->has_written = status == 0;
     s->write_resume_ms = status == 0 ? 0 : env_now_ms(s->env) + FAILING_PAUSE_MS;
     s->counts.written_bytes += status == 0 ? op->content.size : 0;
-    remote_store_note_write(s, status, req->message);
+    remote_store_note_write(s, cause);
     req->operation = NULL;
     free_operation(op);
     cb(req, status);
@@ -54,9 +57,9 @@ static void finish(struct remote_put_operation *op, const char *message)
 
 static void fail(struct remote_put_operation *op, const char *reason)
 {
-    char message[BUCKET_MESSAGE_SIZE];
-    snprintf(message, sizeof message, "cannot write the object %s: %.300s", op->name, reason);
-    finish(op, message);
+    struct error error;
+    error_set(&error, ERR_REMOTE_UNAVAILABLE, "cannot write the object %s: %.300s", op->name, reason);
+    finish(op, &error);
 }
 
 static void put_object(struct remote_put_operation *op);
@@ -74,7 +77,7 @@ static void on_anchor(struct bucket_req *call, int status)
         fail(op, "the bucket lacks the cluster's backup; check that it is the same on all nodes, and that a "
                  "directory is mounted");
     else if (status != 0)
-        fail(op, call->message);
+        fail(op, call->error.message);
     else if (op->is_stored)
         finish(op, NULL);
     else
@@ -115,7 +118,7 @@ static void on_read_back(struct bucket_req *call, int status)
 {
     struct remote_put_operation *op = call->data;
     if (status != 0) {
-        finish(op, call->message);
+        finish(op, &call->error);
         return;
     }
     op->copy = call->content;
@@ -128,7 +131,7 @@ static void on_put(struct bucket_req *call, int status)
     struct remote_put_operation *op = call->data;
     op->is_stored = true;
     if (status != 0)
-        finish(op, call->message);
+        finish(op, &call->error);
     else if (env_sabotaged(op->store->env, SABOTAGE_CHUNK_UNVERIFIED))
         check_anchor(op);
     else

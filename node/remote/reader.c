@@ -35,7 +35,7 @@ struct remote_operation {
     struct range_pin pin;
     struct env_task task;
     struct list node;       /* While it is detached. */
-    struct env_timer timer; /* Likewise. */
+    struct env_timer timer; /* Ends the operation while it is detached. */
 
     struct decode_job job; /* It may outlive the store. */
     bool has_job;
@@ -125,8 +125,13 @@ static void finish(struct remote_operation *op, const char *message)
         release(op, false);
         return;
     }
-    if (message != NULL)
-        snprintf(req->message, sizeof req->message, "%s", message);
+
+    struct error error;
+    if (message != NULL) {
+        error_set(&error, ERR_REMOTE_UNAVAILABLE, "%s", message);
+        req->error = &error;
+    }
+
     struct log_abort *aborts =
         req->abort_count > 0 ? memory_dup(req->aborts, req->abort_count * sizeof *aborts) : NULL;
     req->aborts = aborts;

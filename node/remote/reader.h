@@ -32,7 +32,7 @@ struct remote_req {
     struct slice bytes; /* The callback takes over the reference. The cache shares it, so it is read-only. */
     const struct log_abort *aborts;
     size_t abort_count;
-    char message[BUCKET_MESSAGE_SIZE];
+    const struct error *error;          /* NULL after a success. */
     struct remote_operation *operation; /* private */
 };
 /* The request may be freed or submitted again inside the callback, once its results have been used. */

@@ -87,10 +87,10 @@ static void check_next(struct spare_keeper *k)
 static void end_spare(struct bucket_req *req, int status)
 {
     struct spare_keeper *k = req->data;
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     if (status != 0)
         LOG(k->logger, LOG_WARN, "cannot check the spares of remote objects", "reason=%s",
-            logger_quote(quoted, sizeof quoted, req->message));
+            logger_quote(quoted, sizeof quoted, req->error.message));
     k->has_failed |= status == ERR_UNREACHABLE;
     check_next(k);
 }

@@ -7,13 +7,12 @@
 
 /* ---- archives ---- */
 
-int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, char *message,
-                        size_t message_size)
+int remote_store_source(struct remote_store *s, size_t index, struct bucket **bucket, struct error *error)
 {
-    if (index == 0 && s->bucket == NULL && s->inherited_count == 0) {
-        snprintf(message, message_size, "this node has no archive; set `archive` as on the other nodes");
-        return ERR_INVALID_CONFIG;
-    }
+    if (index == 0 && s->bucket == NULL && s->inherited_count == 0)
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "this node has no archive; set `archive` as on the other nodes");
+
     if (s->bucket != NULL && index-- == 0) {
         *bucket = s->bucket;
         return 0;
@@ -22,7 +21,7 @@ int remote_store_source(struct remote_store *s, size_t index, struct bucket **bu
         return ERR_NOT_FOUND;
     struct inherited_archive *a = &s->inherited[index];
     const struct bucket_options options = {s->env, s->logger, NULL, a->url, s->config};
-    int status = a->bucket != NULL ? 0 : bucket_open(&options, &a->bucket, message, message_size);
+    int status = a->bucket != NULL ? 0 : bucket_open(&options, &a->bucket, error);
     *bucket = a->bucket;
     return status;
 }

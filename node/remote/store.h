@@ -4,7 +4,7 @@
  * The caller owns each request, which starts out zeroed and stays in place while it is pending. A request
  * calls its callback exactly once unless it is stopped, and never from inside the submitting call. Every
  * failure is ERR_REMOTE_UNAVAILABLE, whether the bucket is down or an object is damaged, so that no caller
- * can take it for a deleted offset or a corrupt replica. `message` then names the object and the cause.
+ * can take it for a deleted offset or a corrupt replica. `error` then names the object and the cause.
  *
  * All functions and callbacks run on the event loop. */
 #ifndef REMOTE_STORE_H
@@ -42,7 +42,7 @@ struct remote_store_health {
 };
 struct remote_store_health remote_store_health(const struct remote_store *s);
 typedef void (*remote_damage_cb)(void *data, const char *name, const struct remote_part *part,
-                                 const char *message);
+                                 const struct error *error);
 /* Makes each read that finds a part corrupt or missing call `cb`. NULL ends that. */
 void remote_store_watch(struct remote_store *s, remote_damage_cb cb, void *data);
 /* Ends the reports of damage in the group's records below `offset`, which this node no longer serves. */
@@ -52,7 +52,7 @@ void remote_store_forget(struct remote_store *s, uint64_t raft_group_id, int64_t
 
 struct remote_put {
     void *data;
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct remote_put_operation *operation; /* private */
 };
 /* Stores the object in the node's bucket, reads it back, compares it, and checks the anchor. Takes over the

@@ -1,6 +1,6 @@
+#include "node/remote/walk.h"
 #include "node/base/assert.h"
 #include "node/remote/chunk.h"
-#include "node/remote/walk.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,6 @@ struct remote_walk_state {
     struct env_task task;
     struct bucket_req req;
     size_t tried; /* The buckets that have failed to deliver the page. */
-    int status;
 };
 
 static void push(struct remote_walk_state *s, const struct remote_part *parts, size_t count)
@@ -56,18 +55,16 @@ static void on_page(struct bucket_req *req, int status)
         if (status == 0) {
             push(s, listing.parts, listing.count);
             free(listing.parts);
-            w->message[0] = '\0';
+            error_clear(&w->error);
             s->cb(w, 0);
             return;
         }
-        snprintf(req->message, sizeof req->message, "cannot read the object %s: its content is corrupt",
-                 remote_object_name(s->raft_group_id, w->part.object, name));
+        error_set(&req->error, status, "cannot read the object %s: its content is corrupt",
+                  remote_object_name(s->raft_group_id, w->part.object, name));
     }
     /* An object is missing only if every bucket lacks it. */
-    if (s->tried++ == 0 || (s->status == ERR_NOT_FOUND && status != ERR_NOT_FOUND)) {
-        s->status = status;
-        memcpy(w->message, req->message, sizeof w->message);
-    }
+    if (s->tried++ == 0 || (w->error.code == ERR_NOT_FOUND && status != ERR_NOT_FOUND))
+        error_copy(&w->error, &req->error);
     read_page(s);
 }
 
@@ -80,19 +77,17 @@ static void read_page(struct remote_walk_state *s)
         bucket_get(s->buckets.items[s->tried], &s->req, name, page->position, page->size, on_page);
         return;
     }
-    if (s->tried == 0) {
-        s->status = ERR_UNREACHABLE;
-        snprintf(s->walk->message, sizeof s->walk->message,
-                 "cannot read the object %s: this node has no archive", name);
-    }
-    s->cb(s->walk, s->status);
+    if (s->tried == 0)
+        error_set(&s->walk->error, ERR_UNREACHABLE, "cannot read the object %s: this node has no archive",
+                  name);
+    s->cb(s->walk, s->walk->error.code);
 }
 
 static void advance(struct env_task *task)
 {
     struct remote_walk_state *s = container_of(task, struct remote_walk_state, task);
     struct remote_walk *w = s->walk;
-    w->message[0] = '\0';
+    error_clear(&w->error);
     w->is_done = s->count == 0;
     if (!w->is_done)
         w->part = s->stack[--s->count];

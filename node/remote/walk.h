@@ -18,7 +18,7 @@ struct remote_walk {
     void *data;
     struct remote_part part; /* Result: a page or a chunk. Its object has `position + size` bytes. */
     bool is_done;            /* Result: no object is left, and `part` is not set. */
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct remote_walk_state *state; /* private */
 };
 

@@ -52,7 +52,7 @@ static void check_store(struct doctor_report *r, struct env *env, struct bucket 
         doctor_add(r, DOCTOR_FINE, "backup", "the key is valid, and the bucket accepts conditional writes");
     } else {
         doctor_advise(
-            doctor_add(r, DOCTOR_CHANGE, "backup", "%s", req.message),
+            doctor_add(r, DOCTOR_CHANGE, "backup", "%s", req.error.message),
             "correct this, or run doctor with the node's credentials: the cluster would have no backup");
     }
 }
@@ -61,12 +61,12 @@ static void check_store(struct doctor_report *r, struct env *env, struct bucket 
 static bool check_location(struct doctor_report *r, struct env *env, const struct node_config *config,
                            const struct bucket *bucket)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct location_access access = location_access_of(&config->archive, bucket);
-    if (location_file_is_readable(env, config->data_dir, &access, message, sizeof(message))) {
+    if (location_file_is_readable(env, config->data_dir, &access, &error)) {
         return true;
     }
-    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", message),
+    doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", error.message),
                   "restore the setting (docs/how-to/back-up.md): the node would not start");
     return false;
 }
@@ -87,14 +87,14 @@ static void check_archive(struct doctor_report *r, struct env *env, const struct
 
 void doctor_backup(struct doctor_report *r, const struct node_config *config)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct bucket *bucket = NULL;
     struct env *env = env_uv_create(0);
     struct logger *logger = logger_create(STDERR_FILENO, config->node_id, LOG_ERROR, wall_ms, env);
     const struct bucket_options options = {
         .env = env, .logger = logger, .url = config->archive.url, .config = &config->archive};
-    if (options.url[0] != '\0' && bucket_open(&options, &bucket, message, sizeof(message)) != 0) {
-        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", message),
+    if (options.url[0] != '\0' && bucket_open(&options, &bucket, &error) != 0) {
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "backup", "%s", error.message),
                       "correct this, or run doctor as the node's user if a file is unreadable: the node "
                       "would not start");
     } else if (check_location(r, env, config, bucket)) {

@@ -36,7 +36,7 @@ struct adopter {
     uint64_t done_bytes; /* Of the completed logs. */
     unsigned failed_attempts;
     uint64_t retry_ms;
-    char failure[BUCKET_MESSAGE_SIZE];
+    struct error failure;
     bool has_failed; /* In this attempt. */
 };
 
@@ -55,32 +55,32 @@ void adopter_stop(struct adopter *a)
     a->current = NULL;
     a->has_pass = false;
     a->done_bytes = a->retry_ms = a->failed_attempts = 0;
-    a->failure[0] = '\0';
+    error_clear(&a->failure);
 }
 
 /* ---- an attempt ---- */
 
-static void note_failure(struct adopter *a, const char *message)
+static void note_failure(struct adopter *a, const struct error *error)
 {
     if (!a->has_failed)
-        snprintf(a->failure, sizeof a->failure, "%s", message);
+        error_copy(&a->failure, error);
     a->has_failed = true;
 }
 
 static void end_attempt(struct adopter *a)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     inheritance_close(&a->archives);
     a->current = NULL;
     if (!a->has_failed) {
-        a->failure[0] = '\0';
+        error_clear(&a->failure);
         return;
     }
     uint64_t interval_ms = a->options->config->interval_ms;
     a->retry_ms = env_now_ms(a->options->env) +
                   backoff_delay(interval_ms, RETRY_INTERVALS_MAX * interval_ms, a->failed_attempts++);
     LOG(a->options->logger, LOG_WARN, "cannot copy all remote objects", "attempts=%u reason=%s",
-        a->failed_attempts, logger_quote(quoted, sizeof quoted, a->failure));
+        a->failed_attempts, logger_quote(quoted, sizeof quoted, a->failure.message));
 }
 
 static void on_copied(struct remote_copier *c, int status);
@@ -118,7 +118,7 @@ static void on_copied(struct remote_copier *c, int status)
     } else {
         p->checked_offset = c->checked_offset;
         p->done_bytes = c->done_bytes;
-        note_failure(a, c->message);
+        note_failure(a, &c->error);
     }
     copy_log(a, next);
 }
@@ -127,7 +127,7 @@ static void on_copied(struct remote_copier *c, int status)
 static void begin_attempt(struct adopter *a, const struct catalog *restore_point,
                           const Flotilla__Remote__Location *l)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     for (struct list *node = a->logs.next, *next; node != &a->logs; node = next) {
         struct pending_log *p = LIST_ITEM(node, struct pending_log, node);
         const struct catalog_group *g = catalog_group(restore_point, p->raft_group_id);
@@ -143,10 +143,10 @@ static void begin_attempt(struct adopter *a, const struct catalog *restore_point
                                        .url = a->options->config->url,
                                        .config = a->options->config};
     a->has_failed = false;
-    if (inheritance_open(&a->archives, a->options->bucket, own, l, message) == 0) {
+    if (inheritance_open(&a->archives, a->options->bucket, own, l, &error) == 0) {
         copy_log(a, a->logs.next);
     } else {
-        note_failure(a, message);
+        note_failure(a, &error);
         end_attempt(a);
     }
 }
@@ -214,15 +214,15 @@ static bool review(struct adopter *a, const struct catalog *restore_point, enum 
     if (is_complete && (adopts || drops_keys))
         return release(a, *l, drops_keys ? &key_id : NULL, restarted_ms, out);
     if (!adopts && keys != KEYS_AGREE) {
-        snprintf(a->failure, sizeof a->failure,
-                 "it needs all nodes up with the same first key in archive-key-file, and no running restore "
-                 "of a topic");
+        error_set(&a->failure, ERR_CONFLICT,
+                  "it needs all nodes up with the same first key in archive-key-file, and no running restore "
+                  "of a topic");
         return false;
     }
     if (!a->has_pass) {
         a->restarted_ms = restarted_ms;
         a->has_one_key = keys == KEYS_AGREE;
-        a->failure[0] = '\0';
+        error_clear(&a->failure);
         begin_pass(a, restore_point, adopts);
     }
     begin_attempt(a, restore_point, l);
@@ -252,7 +252,7 @@ bool adopter_is_copying(const struct adopter *a)
 
 void adopter_describe(const struct adopter *a, Flotilla__Archive__Status *status)
 {
-    bool has_obstacle = a->current != NULL && a->copier.message[0] != '\0';
+    bool has_obstacle = a->current != NULL && a->copier.error.code != 0;
     status->copied_bytes = status->copy_bytes = a->done_bytes;
     LIST_FOR_EACH (node, &a->logs) {
         const struct pending_log *p = LIST_ITEM(node, struct pending_log, node);
@@ -261,7 +261,7 @@ void adopter_describe(const struct adopter *a, Flotilla__Archive__Status *status
             min_u64(max_u64(p->done_bytes, p == a->current ? a->copier.done_bytes : 0), bytes);
         status->copy_bytes += bytes;
     }
-    status->copy_failure = (char *)(uintptr_t)(has_obstacle ? a->copier.message : a->failure);
+    status->copy_failure = (char *)(uintptr_t)(has_obstacle ? a->copier.error.message : a->failure.message);
 }
 
 /* ---- life cycle ---- */

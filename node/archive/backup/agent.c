@@ -268,50 +268,51 @@ static void reject_upload(struct agent *a, const char *reason)
     on_uploaded(a, &result);
 }
 
-/* `failure` is NULL if this node has found the controller's last cut. */
-static void start_upload(struct agent *a, const char *failure)
+/* `cause` is NULL if this node has found the controller's last cut. */
+static void start_upload(struct agent *a, const struct error *cause)
 {
-    char reason[2 * BUCKET_MESSAGE_SIZE];
-    if (failure != NULL) {
-        snprintf(reason, sizeof reason,
-                 "it cannot read the newest backup that the controller has written (%s); all nodes "
-                 "need the same archive and key",
-                 failure);
+    if (cause != NULL) {
+        struct error error;
+        error_set(&error, cause->code,
+                  "it cannot read the newest backup that the controller has written (%s); all nodes "
+                  "need the same archive and key",
+                  cause->message);
         a->trusted_session = 0;
-        reject_upload(a, reason);
+        reject_upload(a, error.message);
         return;
     }
+
     a->trusted_session = a->request->session;
     a->trusted_cut = a->request->upload->cut;
     a->upload = backup_upload_start(a->backup, a->request->upload, &a->images_by_id, on_uploaded, a);
 }
 
 /* The controller has the catalog in memory, so only its next pass would find that its last cut is damaged. */
-static void suspect_previous_cut(struct agent *a, int status, char *message)
+static void suspect_previous_cut(struct agent *a, struct error *error)
 {
     archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     char name[BUCKET_NAME_SIZE];
     archive_cut_name(a->request->upload->cut - 1, d.name = name);
-    d.message = message;
-    if (fetch_status_is_damage(status))
+    d.message = error->message;
+    if (fetch_status_is_damage(error->code))
         damage_suspect(a->backup, &d);
 }
 
 static void on_previous_cut(struct history_req *req, int status)
 {
     struct agent *a = req->data;
-    suspect_previous_cut(a, status, req->message);
-    if (status != 0)
-        start_upload(a, req->message);
-    else
-        start_upload(a, req->found->id == a->request->upload->previous_id ? NULL : "it has another one");
+    suspect_previous_cut(a, &req->error);
+
+    if (status == 0 && req->found->id != a->request->upload->previous_id)
+        status = error_set(&req->error, ERR_CLUSTER_MISMATCH, "it has another one");
+    start_upload(a, status != 0 ? &req->error : NULL);
 }
 
 static void on_first_byte(struct bucket_req *req, int status)
 {
     slice_unref(&req->content);
-    suspect_previous_cut(req->data, status, req->message);
-    start_upload(req->data, status != 0 ? req->message : NULL);
+    suspect_previous_cut(req->data, &req->error);
+    start_upload(req->data, status != 0 ? &req->error : NULL);
 }
 
 /* With another URL or key, or a directory that is not shared or no longer mounted, this node's objects would

@@ -55,7 +55,7 @@ struct backup_options {
     uint64_t offsets_retention_ms;
     struct bucket *bucket; /* That of the setting `archive`, or NULL. It must outlive the backup. */
     /* Must stop the node, which has started with settings that do not fit the cluster's remote objects. */
-    void (*fatal)(void *data, int status, const char *message);
+    void (*fatal)(void *data, const struct error *error);
     void *data;
 };
 
@@ -100,7 +100,7 @@ bool backup_is_claimed(const struct backup *b);
 bool backup_is_expected(const struct backup *b);
 /* Returns true, and the cause, if this node's settings do not fit the cluster's remote objects, or if topics
  * with remote storage have not been allowed to upload for several intervals. */
-bool backup_find_remote_obstacle(const struct backup *b, char *message, size_t message_size);
+bool backup_find_remote_obstacle(const struct backup *b, struct error *error);
 /* Returns true in the first of those cases, in which a failed read proves nothing about an object. */
 bool backup_has_wrong_settings(const struct backup *b);
 

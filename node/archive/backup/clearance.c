@@ -58,7 +58,7 @@ struct clearance {
     struct history_req history;
     /* The newest cut is in [low, high]. The pending listing begins after `probed`. */
     uint64_t low, high, probed;
-    char failure[BUCKET_MESSAGE_SIZE];
+    struct error failure; /* That of the last read. */
     struct metric metric;
 };
 
@@ -114,10 +114,11 @@ static void note_progress(struct clearance *c)
     }
 }
 
-/* The reads back off, unless the clearance depends on them. */
-static void end_read(struct clearance *c, int status, const char *message)
+/* `failure` has the result. The reads back off, unless the clearance depends on them. */
+static void end_read(struct clearance *c)
 {
     struct evidence *e = &c->evidence;
+    const int status = c->failure.code;
     if (status != 0 || e->is_downloading) {
         /* A cut of a higher feature level still shows whether a standby has been promoted. */
         const Flotilla__Archive__Header *h = status == 0 ? c->history.found : c->history.unsupported;
@@ -132,13 +133,24 @@ static void end_read(struct clearance *c, int status, const char *message)
     if (status == 0 && c->is_in_outage)
         e->reads = 0;
     e->next_read_ms = now_ms(c) + (int64_t)backoff_delay(RETRY_MS, PATIENCE_MS, e->reads++);
-    snprintf(c->failure, sizeof c->failure, "%s", message);
+
     review(&c->timer);
 }
 
 static void on_cut(struct history_req *req, int status)
 {
-    end_read(req->data, status, req->message);
+    struct clearance *c = req->data;
+    (void)status;
+    error_copy(&c->failure, &req->error);
+    end_read(c);
+}
+
+/* No failure of a listing may be taken for a missing or an unreadable cut. */
+static void fail_listing(struct clearance *c, const struct error *cause)
+{
+    error_copy(&c->failure, cause);
+    c->failure.code = ERR_UNREACHABLE;
+    end_read(c);
 }
 
 /* The default window has 60 pages of cuts, so the search doubles and bisects their numbers. */
@@ -149,7 +161,7 @@ static void on_cuts_listed(struct bucket_req *req, int status)
     char name[BUCKET_NAME_SIZE];
     uint64_t number, id;
     if (status != 0) {
-        end_read(c, ERR_UNREACHABLE, req->message);
+        fail_listing(c, &req->error);
         return;
     }
     note_progress(c);
@@ -162,9 +174,11 @@ static void on_cuts_listed(struct bucket_req *req, int status)
         c->probed = c->low + min_u64(c->low, (c->high - c->low) / 2);
         bucket_list(bucket, req, ARCHIVE_CUTS, archive_cut_name(c->probed, name), on_cuts_listed);
     } else if (c->low == 0) {
-        end_read(c, ERR_NOT_FOUND, "the archive has disappeared; check its mount");
+        error_set(&c->failure, ERR_NOT_FOUND, "the archive has disappeared; check its mount");
+        end_read(c);
     } else if (c->is_in_outage && c->evidence.newest != NULL && c->evidence.newest->number == c->low) {
-        end_read(c, 0, "");
+        error_clear(&c->failure);
+        end_read(c);
     } else {
         c->evidence.is_downloading = true;
         history_load(&c->history, bucket, (struct history_query){.target = HISTORY_CUT, .number = c->low},
@@ -176,7 +190,7 @@ static void on_registration_listed(struct bucket_req *req, int status)
 {
     struct clearance *c = req->data;
     if (status != 0) {
-        end_read(c, ERR_UNREACHABLE, req->message);
+        fail_listing(c, &req->error);
         return;
     }
     note_progress(c);
@@ -445,7 +459,7 @@ bool backup_explain_role(const struct backup *b, char *message, size_t message_s
     else if (role == ROLE_WAITING)
         snprintf(message, message_size,
                  "a standby may have been promoted, and the archive cannot be read: %s",
-                 c->failure[0] != '\0' ? c->failure : "the bucket does not respond");
+                 c->failure.code != 0 ? c->failure.message : "the bucket does not respond");
     else if (role == ROLE_UNASSIGNED)
         snprintf(message, message_size, "this cluster is empty, and %s",
                  clearance_is_reserved(c) ? "the setting start-as reserves it"

@@ -167,7 +167,7 @@ void coordinator_publish_status(struct backup_coordinator *c)
     status.has_other_owner = c->round.has_other_owner;
     status.awaits_accepted_loss = c->round.awaits_accepted_loss;
     status.verified_ms = archive_scrubber_verified_ms(c->scrubber);
-    status.failure = c->round.failure;
+    status.failure = c->round.failure.message;
 
     Flotilla__Archive__Request request = FLOTILLA__ARCHIVE__REQUEST__INIT;
     request.step_case = FLOTILLA__ARCHIVE__REQUEST__STEP_STATUS;
@@ -204,13 +204,13 @@ void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms)
     sm_move(&c->machine, ROUND_PAUSED);
 }
 
-void coordinator_note_failure(struct backup_coordinator *c, const char *format, ...)
+void coordinator_note_failure(struct backup_coordinator *c, int code, const char *format, ...)
 {
     va_list arguments;
-    if (c->round.failure[0] != '\0')
+    if (c->round.failure.code != 0)
         return;
     va_start(arguments, format);
-    vsnprintf(c->round.failure, sizeof c->round.failure, format, arguments);
+    error_vset(&c->round.failure, code, format, arguments);
     va_end(arguments);
 }
 
@@ -223,7 +223,7 @@ void coordinator_stop_remote_sweep(void *data)
 
 void coordinator_count_failure(struct backup_coordinator *c)
 {
-    char quoted[3 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     c->backup->failures++;
     c->failed_rounds++;
     /* A partition may have lost its majority. A recovery can take it back to a term that the sweep's restore
@@ -233,12 +233,15 @@ void coordinator_count_failure(struct backup_coordinator *c)
         coordinator_stop_remote_sweep(c);
     if (c->failed_rounds > LEADERLESS_ROUNDS && (c->failed_rounds & (c->failed_rounds - 1)) == 0)
         LOG(options(c)->logger, LOG_WARN, "the backup cannot take a restore point", "attempts=%u reason=%s",
-            c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure));
+            c->failed_rounds, logger_quote(quoted, sizeof quoted, c->round.failure.message));
 }
 
-void coordinator_fail_round(struct backup_coordinator *c, const char *reason)
+void coordinator_fail_round(struct backup_coordinator *c, const struct error *cause)
 {
-    coordinator_note_failure(c, "%s", reason);
+    if (cause != NULL && c->round.failure.code == 0)
+        error_copy(&c->round.failure, cause);
+    ASSERT(c->round.failure.code != 0); /* The status must explain every failure. */
+
     coordinator_count_failure(c);
     coordinator_end_round(c,
                           backoff_delay(RETRY_MIN_MS, options(c)->config->interval_ms, c->failed_rounds - 1));
@@ -261,10 +264,12 @@ void coordinator_on_changed(struct cluster_op *op)
         c->change = NULL;
         if (op->status != 0 && sm_is(&c->machine, ROUND_ANNOUNCING))
             catalog_clear(&c->catalog); /* It has a cut that will not be written. */
-        if (op->status != 0)
-            coordinator_fail_round(c, op->error->message);
-        else
+        if (op->status != 0) {
+            coordinator_note_failure(c, op->status, "%s", error_describe(op->error));
+            coordinator_fail_round(c, NULL);
+        } else {
             change->then(c);
+        }
     }
     free(change);
 }
@@ -312,7 +317,8 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
     if (uploaded != NULL)
         cut_plan_add_uploaded(c->round.plan, node_id, uploaded);
     if (uploaded == NULL || uploaded->failure[0] != '\0')
-        coordinator_note_failure(c, "node %" PRIu32 ": %s", host_of_node(node_id),
+        coordinator_note_failure(c, status != 0 ? status : ERR_IO, "node %" PRIu32 ": %s",
+                                 host_of_node(node_id),
                                  uploaded != NULL ? uploaded->failure : error_text(status));
     if (--c->round.pending == 0)
         coordinator_finish_cut(c);
@@ -373,7 +379,7 @@ static void evaluate_reports(struct backup_coordinator *c)
     /* The list of groups is that of this node's metadata, so this node must still lead the metadata log. */
     if (c->round.plan == NULL ||
         cut_plan_leader(c->round.plan, METADATA_GROUP_ID) != cluster_self(options(c)->cluster)) {
-        coordinator_note_failure(c, "the controller did not reach a majority in time");
+        coordinator_note_failure(c, ERR_TIMED_OUT, "the controller did not reach a majority in time");
         repeat_round(c);
     } else if (c->stale_groups > c->leaderless_groups && c->leaderless_rounds < LEADERLESS_ROUNDS &&
                !env_sabotaged(c->env, SABOTAGE_STALE_UNNAMED)) {
@@ -516,7 +522,7 @@ static void begin_round(struct env_timer *timer)
         env_random_bytes(c->env, &c->round.meta.owner, sizeof c->round.meta.owner);
         coordinator_store_meta(c);
     } else if (!coordinator_can_read_location(c)) {
-        coordinator_fail_round(c, "");
+        coordinator_fail_round(c, NULL);
     } else if (!coordinator_skip_if_due(c)) {
         bucket_probe(options(c)->bucket, &c->request, coordinator_on_probed);
     }

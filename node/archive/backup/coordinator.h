@@ -70,20 +70,20 @@ struct backup_round {
     uint64_t collected_ms; /* The env_now_ms at which the reports were requested. */
     uint32_t first_peer;   /* The first node of another host that has responded to that. */
     bool has_prompt_peer, has_second_host;
-    struct staleness stale;    /* Its count is 0 unless the round's cut is stale. */
-    bool is_archived;          /* The archive has the round's instant, except for stale groups. */
-    bool has_late_node;        /* A node has not confirmed its hold, or has not reported, in time. */
-    bool is_read_only;         /* The cluster is demoted, and each node that has reported rejects writes. */
-    struct cut_plan *plan;     /* NULL until this node's own hold ends. */
-    uint64_t copy_id;          /* The running copy when the plan was made, or 0. */
-    uint64_t settled_group_id; /* A Raft group below this id that the cut lacks has been deleted. */
-    char failure[2 * BUCKET_MESSAGE_SIZE];
-    bool has_other_owner;               /* The archive's cluster is not even a copy of this one. */
-    bool awaits_accepted_loss;          /* The archive has disappeared with the only copy of some records. */
-    int64_t rival_restarted_ms;         /* In a conflict, the `restarted_ms` of the other cluster's cut. */
-    struct slice content;               /* The packed cut, in ROUND_ANNOUNCING. */
-    uint64_t announced_after;           /* The applied index of the metadata log before that. */
-    uint64_t damaged_cut;               /* The newest cut, if it cannot be loaded. */
+    struct staleness stale;     /* Its count is 0 unless the round's cut is stale. */
+    bool is_archived;           /* The archive has the round's instant, except for stale groups. */
+    bool has_late_node;         /* A node has not confirmed its hold, or has not reported, in time. */
+    bool is_read_only;          /* The cluster is demoted, and each node that has reported rejects writes. */
+    struct cut_plan *plan;      /* NULL until this node's own hold ends. */
+    uint64_t copy_id;           /* The running copy when the plan was made, or 0. */
+    uint64_t settled_group_id;  /* A Raft group below this id that the cut lacks has been deleted. */
+    struct error failure;       /* Why the round gives no restore point, or no final one. */
+    bool has_other_owner;       /* The archive's cluster is not even a copy of this one. */
+    bool awaits_accepted_loss;  /* The archive has disappeared with the only copy of some records. */
+    int64_t rival_restarted_ms; /* In a conflict, the `restarted_ms` of the other cluster's cut. */
+    struct slice content;       /* The packed cut, in ROUND_ANNOUNCING. */
+    uint64_t announced_after;   /* The applied index of the metadata log before that. */
+    uint64_t damaged_cut;       /* The newest cut, if it cannot be loaded. */
     uint64_t places[CLUSTER_NODES_MAX]; /* The backup_place of each host, for the cut. */
     struct clock_record clock;
     struct timeline timeline;
@@ -165,8 +165,8 @@ static inline const struct metadata *metadata(const struct backup_coordinator *c
 /* While the bucket cannot be read, the figures stay those of the previous status. */
 void coordinator_publish_status(struct backup_coordinator *c);
 /* Keeps only the round's first failure. */
-__attribute__((format(printf, 2, 3))) void coordinator_note_failure(struct backup_coordinator *c,
-                                                                    const char *format, ...);
+ERROR_FORMAT(3)
+void coordinator_note_failure(struct backup_coordinator *c, int code, const char *format, ...);
 /* Counts and logs a round that gave no restore point. An election is an everyday cause, so the first failures
  * log nothing. */
 void coordinator_count_failure(struct backup_coordinator *c);
@@ -174,8 +174,9 @@ void coordinator_stop_remote_sweep(void *data);
 
 /* Enters ROUND_PAUSED for `pause_ms`, and publishes the status. Every round ends here. */
 void coordinator_end_round(struct backup_coordinator *c, uint64_t pause_ms);
-/* Enters ROUND_PAUSED after counting a failure. The pause grows with each failure. */
-void coordinator_fail_round(struct backup_coordinator *c, const char *reason);
+/* Enters ROUND_PAUSED after counting a failure. The pause grows with each failure. `cause` is NULL if the
+ * failure has been noted. */
+void coordinator_fail_round(struct backup_coordinator *c, const struct error *cause);
 /* Enters ROUND_HOLDING. The archive must belong to this cluster. */
 void coordinator_hold_nodes(struct backup_coordinator *c);
 /* Enters ROUND_UPLOADING. */

@@ -14,13 +14,13 @@ static void replace_damaged_cuts(struct backup_coordinator *c, Flotilla__Archive
 {
     char name[BUCKET_NAME_SIZE];
     if (readable->number < c->round.damaged_cut && readable->restarted_ms == c->round.meta.restarted_ms) {
-        c->round.failure[0] = '\0';
+        error_clear(&c->round.failure);
         coordinator_note_failure(
-            c,
+            c, ERR_CORRUPT,
             "the object %s is corrupt, and may be the promotion of a standby; if none was promoted, run "
             "`flotilla backup restart`",
             archive_cut_name(c->round.damaged_cut, name));
-        coordinator_fail_round(c, "");
+        coordinator_fail_round(c, NULL);
         return;
     }
     LOG(options(c)->logger, LOG_ERROR, "the archive's newest cut cannot be loaded, so the backup starts over",
@@ -35,7 +35,7 @@ static void fail_read(struct backup_coordinator *c, const struct history_req *re
     if (req->unsupported != NULL && archive_has_superseded(req->unsupported, c->round.meta.owner))
         (void)coordinator_check_owner(c, req->unsupported);
     else
-        coordinator_fail_round(c, req->message);
+        coordinator_fail_round(c, &req->error);
 }
 
 /* Receives the newest cut that can be read, which identifies the archive's owner. */
@@ -61,22 +61,27 @@ static void start_archive(struct backup_coordinator *c)
     catalog_clear(&c->catalog);
     backup_set_status(c->backup, &(Flotilla__Archive__Status)FLOTILLA__ARCHIVE__STATUS__INIT);
     if (backup_has_conflict(c->backup)) {
-        coordinator_fail_round(c, "the archive belonged to another cluster, and has disappeared; if it is "
-                                  "gone for good, run `flotilla backup take-over`");
+        coordinator_note_failure(c, ERR_NOT_FOUND,
+                                 "the archive belonged to another cluster, and has disappeared; if it is "
+                                 "gone for good, run `flotilla backup take-over`");
+        coordinator_fail_round(c, NULL);
         return;
     }
     /* A new archive would hide the loss of all restore points, or fill the local disk below a missing mount.
      */
     if (coordinator_would_lose_records(c)) {
         c->round.awaits_accepted_loss = true;
-        c->round.failure[0] = '\0';
-        coordinator_fail_round(c, BACKUP_LOST_RECORDS);
+        error_clear(&c->round.failure);
+        coordinator_note_failure(c, ERR_NOT_FOUND, BACKUP_LOST_RECORDS);
+        coordinator_fail_round(c, NULL);
         return;
     }
     if (c->round.meta.location == backup_location(c->backup)) {
-        coordinator_fail_round(
-            c, "the archive has disappeared; check its mount or the bucket's lifecycle rules, or run "
-               "`flotilla backup restart` to begin a new one");
+        coordinator_note_failure(
+            c, ERR_NOT_FOUND,
+            "the archive has disappeared; check its mount or the bucket's lifecycle rules, or run "
+            "`flotilla backup restart` to begin a new one");
+        coordinator_fail_round(c, NULL);
         return;
     }
     coordinator_start_over(c, &(Flotilla__Archive__Header)FLOTILLA__ARCHIVE__HEADER__INIT);
@@ -116,7 +121,7 @@ static void on_newest_cut(struct history_req *req, int status)
         start_archive(c);
     } else if (c->damaged_rounds > DAMAGED_ROUNDS) {
         catalog_clear(&c->catalog);
-        coordinator_note_failure(c, "%s", req->message);
+        coordinator_note_failure(c, status, "%s", req->error.message);
         c->round.damaged_cut = req->newest_cut;
         history_load(req, options(c)->bucket, (struct history_query){.target = HISTORY_NEWEST_CUT}, NULL,
                      on_readable_cut);
@@ -133,7 +138,7 @@ static void on_cut_of_unwritable_bucket(struct history_req *req, int status)
     if (status != 0)
         fail_read(c, req);
     else if (coordinator_check_owner(c, req->found))
-        coordinator_fail_round(c, "");
+        coordinator_fail_round(c, NULL);
 }
 
 /* A cluster that is idle, or cannot write, lists the cuts too. It would not notice a promotion otherwise. */
@@ -141,7 +146,7 @@ void coordinator_on_probed(struct bucket_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     if (status != 0) {
-        coordinator_note_failure(c, "%s", req->message);
+        coordinator_note_failure(c, status, "%s", req->error.message);
         coordinator_publish_status(c); /* The listing may take as long to fail. */
     }
     history_load(&c->history, options(c)->bucket, (struct history_query){.target = HISTORY_NEWEST_CUT},

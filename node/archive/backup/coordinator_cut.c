@@ -132,8 +132,9 @@ static const char *name_group(const struct backup_coordinator *c, uint64_t id, c
 void coordinator_note_stale_groups(struct backup_coordinator *c, const char *cause)
 {
     char name[STALE_NAME_SIZE];
-    coordinator_note_failure(c, "%" PRIu32 " partition(s), such as %s, %s", c->stale_groups,
-                             name_group(c, cut_plan_any_stale_group(c->round.plan), name), cause);
+    coordinator_note_failure(c, ERR_LEADER_NOT_AVAILABLE, "%" PRIu32 " partition(s), such as %s, %s",
+                             c->stale_groups, name_group(c, cut_plan_any_stale_group(c->round.plan), name),
+                             cause);
 }
 
 /* The archive has everything that this round could add. */
@@ -148,14 +149,15 @@ static void complete_round(struct backup_coordinator *c)
         sweep_remote_objects(c);
     maintain_bucket(c);
     archive_scrubber_review(c->scrubber);
-    if (c->stale_groups > 0 && elapsed_ms >= UPLOAD_TIME_MS && c->round.failure[0] == '\0') {
-        coordinator_note_failure(c, "%" PRIu32 " partition(s) are still being uploaded", c->stale_groups);
+    if (c->stale_groups > 0 && elapsed_ms >= UPLOAD_TIME_MS && c->round.failure.code == 0) {
+        coordinator_note_failure(c, ERR_TIMED_OUT, "%" PRIu32 " partition(s) are still being uploaded",
+                                 c->stale_groups);
         coordinator_end_round(c, 0);
         return;
     }
     if (c->stale_groups > c->leaderless_groups) {
         coordinator_note_stale_groups(c, "could not be archived");
-        coordinator_fail_round(c, "");
+        coordinator_fail_round(c, NULL);
         return;
     }
     if (c->stale_groups > 0) {
@@ -174,28 +176,28 @@ static void complete_round(struct backup_coordinator *c)
     c->confirmed_round = c->round.id;
     c->confirmed_cut_id = c->catalog.header->id;
     c->failed_rounds = 0;
-    c->round.failure[0] = '\0';
+    error_clear(&c->round.failure);
     if (c->round.meta.role == ROLE_DEMOTED && !c->catalog.header->is_final)
         coordinator_note_failure(
-            c, "the final restore point waits until every node has stopped accepting writes");
+            c, ERR_NOT_READY, "the final restore point waits until every node has stopped accepting writes");
     if (!coordinator_remove_location(c) && !coordinator_reduce_location(c))
         coordinator_end_round(c, pause_ms);
 }
 
 /* ---- writing a cut ---- */
 
-static void abandon_cut(struct backup_coordinator *c, const char *message)
+static void abandon_cut(struct backup_coordinator *c, const struct error *error)
 {
     catalog_clear(&c->catalog); /* It has a cut that the bucket may lack. */
-    c->round.failure[0] = '\0';
-    coordinator_fail_round(c, message);
+    error_clear(&c->round.failure);
+    coordinator_fail_round(c, error);
 }
 
 static void on_cut_written(struct bucket_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     if (status != 0) {
-        abandon_cut(c, req->message);
+        abandon_cut(c, &req->error);
         return;
     }
     c->backup->cuts++;
@@ -245,7 +247,7 @@ static void on_sections_written(struct section_writer *w, int status, struct sli
 {
     struct backup_coordinator *c = container_of(w, struct backup_coordinator, writer);
     if (status != 0)
-        abandon_cut(c, w->request.message);
+        abandon_cut(c, &w->request.error);
     else
         announce_cut(c, content);
 }
@@ -258,7 +260,8 @@ static void write_cut(struct backup_coordinator *c, Flotilla__Archive__Cut *cut,
     struct slice content = is_full ? slice_none() : archive_pack(&cut->base);
     if (catalog_apply(&c->catalog, cut) != 0) {
         slice_unref(&content);
-        coordinator_fail_round(c, "the uploaded entries do not fit the archive");
+        coordinator_note_failure(c, ERR_CORRUPT, "the uploaded entries do not fit the archive");
+        coordinator_fail_round(c, NULL);
         return;
     }
     if (!is_full) {

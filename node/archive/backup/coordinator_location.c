@@ -17,7 +17,7 @@ bool coordinator_extend_location(struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
     const struct location_access *access = &c->backup->access;
-    bool extends = !location_is_writable(l, access) && location_is_readable(l, access, NULL, 0) &&
+    bool extends = !location_is_writable(l, access) && location_is_readable(l, access, NULL) &&
                    (l->url[0] != '\0' || needs_location(c));
     if (extends) {
         struct slice packed = location_extend(l, access, c->round.meta.restarted_ms);
@@ -75,7 +75,7 @@ bool coordinator_has_own_location(const struct backup_coordinator *c)
 bool coordinator_can_read_location(struct backup_coordinator *c)
 {
     Flotilla__Remote__Location *l = location_unpack(metadata_archive(metadata(c))->remote);
-    bool is_readable = location_is_readable(l, &c->backup->access, c->round.failure, sizeof c->round.failure);
+    bool is_readable = location_is_readable(l, &c->backup->access, &c->round.failure);
     location_free(l);
     return is_readable;
 }

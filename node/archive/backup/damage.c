@@ -229,13 +229,13 @@ void damage_suspect(const struct backup *b, const archive_damage *d)
 }
 
 static void on_failed_read(void *backup, const char *name, const struct remote_part *part,
-                           const char *message)
+                           const struct error *error)
 {
     archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     Flotilla__Remote__Part described;
     remote_part_to_message(part, d.part = &described);
     d.name = (char *)(uintptr_t)name;
-    d.message = (char *)(uintptr_t)message;
+    d.message = (char *)(uintptr_t)error->message;
     d.size = (uint64_t)part->position + part->size;
     damage_suspect(backup, &d);
 }

@@ -45,10 +45,10 @@ static void write_copy(struct env_work *job)
 static void stop_node(struct guard *g)
 {
     const struct backup_options *o = &g->backup->options;
-    char cause[BUCKET_MESSAGE_SIZE], message[4 * BUCKET_MESSAGE_SIZE];
-    location_is_readable(g->location, &g->backup->access, cause, sizeof cause);
-    location_add_remedy(cause, o->data_dir, message, sizeof message);
-    o->fatal(o->data, ERR_INVALID_CONFIG, message);
+    struct error error;
+    location_is_readable(g->location, &g->backup->access, &error);
+    location_add_remedy(o->data_dir, &error);
+    o->fatal(o->data, &error);
 }
 
 static void on_copy_written(struct env_work *job)
@@ -143,22 +143,23 @@ static const char *missing_anchor_cause(const struct guard *g)
     return "the controller is missing, or lacks the setting archive";
 }
 
-bool backup_find_remote_obstacle(const struct backup *b, char *message, size_t message_size)
+bool backup_find_remote_obstacle(const struct backup *b, struct error *error)
 {
     const struct guard *g = b->guard;
     if (g->location == NULL)
         return false;
-    if (!location_is_readable(g->location, &b->access, message, message_size))
+    if (!location_is_readable(g->location, &b->access, error))
         return true;
     if (env_now_ms(b->options.env) - g->anchored_ms <= backup_lag_limit_ms(b) || g->anchor_cut != 0)
         return false;
-    snprintf(message, message_size, "topics with remote storage cannot upload: %s", missing_anchor_cause(g));
+    error_set(error, ERR_REMOTE_UNAVAILABLE, "topics with remote storage cannot upload: %s",
+              missing_anchor_cause(g));
     return true;
 }
 
 bool backup_has_wrong_settings(const struct backup *b)
 {
-    return b->guard->location != NULL && !location_is_readable(b->guard->location, &b->access, NULL, 0);
+    return b->guard->location != NULL && !location_is_readable(b->guard->location, &b->access, NULL);
 }
 
 struct guard *guard_create(struct backup *b)

@@ -28,7 +28,7 @@ static void withhold(struct backup_coordinator *c, const Flotilla__KnownLoss *lo
 {
     char summary[LOSS_SUMMARY_SIZE];
     if (cut_plan_withhold(c->round.plan, loss->raft_group_id))
-        coordinator_note_failure(c, "%s; run `flotilla cluster losses`",
+        coordinator_note_failure(c, ERR_CONFLICT, "%s; run `flotilla cluster losses`",
                                  known_loss_summary(metadata(c), loss, summary));
 }
 

@@ -68,7 +68,7 @@ static void on_claim_written(struct bucket_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     if (status != 0)
-        coordinator_fail_round(c, req->message);
+        coordinator_fail_round(c, &req->error);
     else
         coordinator_end_round(c, options(c)->config->interval_ms);
 }
@@ -126,7 +126,7 @@ static void on_claim_deleted(struct bucket_req *req, int status)
     c->protected_until_ms = env_now_ms(c->env) + backup_lag_limit_ms(c->backup);
     c->round.meta.ownership.is_releasing = false;
     if (status != 0)
-        coordinator_fail_round(c, req->message);
+        coordinator_fail_round(c, &req->error);
     else if (c->history.is_claimed)
         coordinator_release_claim(c);
     else
@@ -203,7 +203,7 @@ bool coordinator_skip_if_due(struct backup_coordinator *c)
     if (!c->round.meta.ownership.must_skip)
         return coordinator_skip_lost_tails(c);
     if (backup_has_conflict(c->backup))
-        coordinator_note_failure(c, "%s", explain_conflict(c->backup));
+        coordinator_note_failure(c, ERR_CONFLICT, "%s", explain_conflict(c->backup));
     c->round.rival_restarted_ms = backup_status(c->backup)->rival_restarted_ms;
     if (c->round.meta.ownership.conflict != 0 && !env_sabotaged(c->env, SABOTAGE_ROLLBACK_FORGOTTEN))
         report_rollback(c);
@@ -239,15 +239,16 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
     c->anchor_cut = 0;
     c->round.has_other_owner = h->owner != c->round.meta.owner;
     c->round.rival_restarted_ms = h->restarted_ms;
-    c->round.failure[0] = '\0';
+    error_clear(&c->round.failure);
     if (c->round.has_other_owner)
         coordinator_note_failure(
-            c, "the archive belongs to another cluster (%.100s); give each cluster its own prefix",
+            c, ERR_CONFLICT,
+            "the archive belongs to another cluster (%.100s); give each cluster its own prefix",
             h->cluster_id);
     else if (o->conflict != backup_location(c->backup) && !has_owned_since_start)
-        coordinator_note_failure(c, "%s", BACKUP_AHEAD);
+        coordinator_note_failure(c, ERR_CONFLICT, "%s", BACKUP_AHEAD);
     else
-        coordinator_note_failure(c, "%s", explain_conflict(c->backup));
+        coordinator_note_failure(c, ERR_CONFLICT, "%s", explain_conflict(c->backup));
     if (c->round.meta.role == ROLE_RESUMING && c->round.has_other_owner) {
         coordinator_change_role(c, ROLE_PRIMARY); /* No standby can have followed this cluster. */
     } else if (o->conflict != backup_location(c->backup)) {
@@ -259,7 +260,7 @@ void coordinator_yield(struct backup_coordinator *c, const Flotilla__Archive__He
     } else if (!c->history.is_claimed && (!c->round.has_other_owner || coordinator_has_own_location(c))) {
         claim_archive(c);
     } else if (!coordinator_count_rollback(c)) {
-        coordinator_fail_round(c, "");
+        coordinator_fail_round(c, NULL);
     }
 }
 

@@ -76,7 +76,7 @@ bool rewrite_empties(const struct rewrite_policy *p, const Flotilla__Archive__Ex
  * record of the archive must be cleaned that far. */
 static int64_t needed_cleaning(int64_t horizon, int64_t first, int64_t end)
 {
-    return horizon <= first ? 0 : horizon < end ? horizon : end;
+    return horizon <= first ? 0 : min_i64(horizon, end);
 }
 
 bool rewrite_is_sound(const struct catalog_group *g, size_t from, size_t to,

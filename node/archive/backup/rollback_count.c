@@ -32,7 +32,7 @@ static const Flotilla__KnownLoss *find_uncounted(const struct backup_coordinator
 static void finish(struct backup_coordinator *c)
 {
     catalog_clear(&c->rollback.common);
-    coordinator_fail_round(c, ""); /* The conflict remains. */
+    coordinator_fail_round(c, NULL); /* The conflict remains. */
 }
 
 /* Returns -1 if the offsets do not show the number. */

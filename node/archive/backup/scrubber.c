@@ -177,18 +177,21 @@ static bool is_page(const archive_damage *d)
     return d->part != NULL && d->part->level > REMOTE_CHUNK;
 }
 
+enum { DAMAGE_TEXT_SIZE = 800 }; /* The limit on the description that the metadata stores for an object. */
+
 /* The operator needs the partition and the offsets to restore the records, or to give them up. */
 static void name_records(const struct archive_scrubber *s, archive_damage *d)
 {
-    char message[2 * BUCKET_MESSAGE_SIZE];
+    char message[DAMAGE_TEXT_SIZE];
     const struct partition_meta *partition = NULL;
     const struct topic_meta *t =
         d->part != NULL ? metadata_topic_by_group(metadata(s->coordinator), damage_group(d), &partition)
                         : NULL;
     if (t == NULL)
         return;
-    snprintf(message, sizeof message, "%.399s (%.255s/%" PRIu32 ", offsets %" PRId64 " to %" PRId64 ")",
-             d->message, t->name, partition->index, d->part->first_offset, d->part->end_offset - 1);
+    snprintf(message, sizeof message, "%.*s (%.255s/%" PRIu32 ", offsets %" PRId64 " to %" PRId64 ")",
+             BUCKET_MESSAGE_MAX, d->message, t->name, partition->index, d->part->first_offset,
+             d->part->end_offset - 1);
     if (d->message != protobuf_c_empty_string)
         free(d->message);
     d->message = memory_dup(message, strlen(message) + 1);
@@ -198,7 +201,7 @@ static void name_records(const struct archive_scrubber *s, archive_damage *d)
  * several, a long list omits some, and a damaged page hides its children. */
 static void record_finding(struct archive_scrubber *s, archive_integrity *list, enum finding finding)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     size_t i = index_of(list, examined(s));
     if (i == list->n_damage || (finding == FINDING_DAMAGED && list->damage[i]->found_ms != 0))
         return;
@@ -359,7 +362,7 @@ static void on_suspected(void *data, const archive_damage *d)
 static void on_verified(void *data)
 {
     struct archive_scrubber *s = data;
-    if (archive_verify_report(s->verify)->status == 0) {
+    if (archive_verify_report(s->verify)->error.code == 0) {
         s->is_in_pass = false;
         s->verified_ms = time_ms(s);
     } else {
@@ -447,7 +450,7 @@ static void run_pass(struct archive_scrubber *s, const archive_integrity *list)
 static void suspect_lost_cut(struct archive_scrubber *s)
 {
     struct sweeper *sweeper = &s->coordinator->sweeper;
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE], message[DAMAGE_TEXT_SIZE];
     archive_damage d = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     if (sweeper->lost_cut == 0)
         return;
@@ -491,7 +494,7 @@ static size_t count_confirmed(const archive_integrity *list, bool is_remote)
  * objects up to that cut, which makes the backup upload everything again. */
 static void merge_entries(struct archive_scrubber *s, archive_integrity *list, bool only_replaced)
 {
-    char message[BUCKET_MESSAGE_SIZE] = "";
+    char message[DAMAGE_TEXT_SIZE] = "";
     archive_damage all = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     if (count_confirmed(list, false) <= DAMAGE_LISTED_MAX)
         return;

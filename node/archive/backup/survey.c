@@ -66,7 +66,7 @@ static void on_claimed(struct bucket_req *req, int status)
 {
     struct backup_coordinator *c = req->data;
     if (status != 0) {
-        coordinator_fail_round(c, req->message);
+        coordinator_fail_round(c, &req->error);
         return;
     }
     LOG(options(c)->logger, LOG_WARN, "this cluster may be a copy, so it deletes nothing from its archive",
@@ -82,7 +82,9 @@ static void conclude(struct backup_coordinator *c, bool has_foreign_upload)
         c->anchor_cut = c->listed_cut = 0;
         coordinator_yield(c, c->catalog.header);
     } else if (c->round.has_leaderless_upload && c->round.has_moved && c->failed_rounds < ELECTION_ROUNDS) {
-        coordinator_fail_round(c, "a partition with remote storage has no leader");
+        coordinator_note_failure(c, ERR_LEADER_NOT_AVAILABLE,
+                                 "a partition with remote storage has no leader");
+        coordinator_fail_round(c, NULL);
     } else if ((has_foreign_upload || c->round.has_moved) && !c->history.is_claimed) {
         coordinator_put_claim(c, on_claimed);
     } else {
@@ -111,7 +113,7 @@ static void on_listed(struct bucket_req *req, int status)
     char after[BUCKET_NAME_SIZE] = "";
     bool has_foreign_upload = false;
     if (status != 0) {
-        coordinator_fail_round(c, req->message);
+        coordinator_fail_round(c, &req->error);
         return;
     }
     for (size_t i = 0; i < req->name_count; i++) {

@@ -29,11 +29,11 @@ void sweeper_stop(struct sweeper *s)
     s->is_running = false;
 }
 
-static void give_up(struct sweeper *s, const char *message)
+static void give_up(struct sweeper *s, const struct error *error)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     LOG(s->backup->options.logger, LOG_WARN, "cannot delete the archive's expired objects", "reason=%s",
-        logger_quote(quoted, sizeof quoted, message));
+        logger_quote(quoted, sizeof quoted, error->message));
     sweeper_stop(s);
 }
 
@@ -69,7 +69,7 @@ static void delete_next(struct sweeper *s)
 static void on_deleted(struct bucket_req *req, int status)
 {
     if (status != 0)
-        give_up(req->data, req->message);
+        give_up(req->data, &req->error);
     else
         delete_next(req->data);
 }
@@ -78,7 +78,7 @@ static void on_listed(struct bucket_req *req, int status)
 {
     struct sweeper *s = req->data;
     if (status != 0) {
-        give_up(s, req->message);
+        give_up(s, &req->error);
         return;
     }
     bool lists_cuts = strcmp(s->folder, ARCHIVE_CUTS) == 0;
@@ -120,7 +120,7 @@ static void on_boundary(struct history_req *req, int status)
 {
     struct sweeper *s = req->data;
     if (status != 0) {
-        give_up(s, req->message);
+        give_up(s, &req->error);
         return;
     }
     note_oldest(s, req->found);
@@ -182,7 +182,7 @@ static void on_window_start(struct history_req *req, int status)
         s->kept_from = req->oldest_cut - 1; /* An earlier controller may not have finished its sweep. */
         load_cut(s, req->oldest_cut, NULL, on_oldest);
     } else if (status != 0 && status != ERR_NOT_FOUND) {
-        give_up(s, req->message);
+        give_up(s, &req->error);
     } else {
         sweeper_stop(s);
     }

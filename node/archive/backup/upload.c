@@ -70,7 +70,7 @@ struct upload {
     struct put puts[PUTS_MAX];
     unsigned put_count;
     bool has_failed_put;
-    char failure[BUCKET_MESSAGE_SIZE];
+    struct error failure;
 };
 
 static void advance(struct upload *u);
@@ -97,7 +97,7 @@ static void finish(struct upload *u)
     Flotilla__Archive__Uploaded result = FLOTILLA__ARCHIVE__UPLOADED__INIT;
     result.extents = memory_alloc((u->piece_count + 1) * sizeof *result.extents);
     result.ranges = memory_alloc((u->piece_count + 1) * sizeof *result.ranges);
-    result.failure = u->failure;
+    result.failure = u->failure.message;
     for (size_t i = 0; i < u->piece_count; i++) {
         if (!u->pieces[i].is_stored)
             continue;
@@ -120,7 +120,7 @@ static void on_put(struct bucket_req *req, int status)
         u->pieces[i].is_stored = status == 0;
     if (status != 0) {
         u->has_failed_put = true;
-        memcpy(u->failure, req->message, sizeof u->failure);
+        error_copy(&u->failure, &req->error);
     }
     put->upload = NULL;
     u->put_count--;
@@ -203,9 +203,9 @@ static void next_range(struct upload *u)
 
 static void skip_range(struct upload *u, const char *reason)
 {
-    if (u->failure[0] == '\0')
-        snprintf(u->failure, sizeof u->failure, "the log of Raft group %" PRIu64 " %s",
-                 current_range(u)->group_id, reason);
+    if (u->failure.code == 0)
+        error_set(&u->failure, ERR_IO, "the log of Raft group %" PRIu64 " %s", current_range(u)->group_id,
+                  reason);
     next_range(u);
 }
 

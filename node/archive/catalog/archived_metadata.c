@@ -43,10 +43,10 @@ static void reject(struct archived_metadata *load, int status, const Flotilla__A
     char name[BUCKET_NAME_SIZE];
     bool is_newer = status == ERR_UNSUPPORTED_VERSION;
     load->req->bad_cut = is_newer ? 0 : extent->object_cut;
-    snprintf(load->req->message, sizeof load->req->message, "the metadata in the object %s %s",
-             archive_object_name(extent, name),
-             is_newer ? "was written by a newer version of Flotilla; upgrade this cluster" : "is invalid");
-    finish(load, is_newer ? status : ERR_CORRUPT);
+    error_set(&load->req->error, is_newer ? status : ERR_CORRUPT, "the metadata in the object %s %s",
+              archive_object_name(extent, name),
+              is_newer ? "was written by a newer version of Flotilla; upgrade this cluster" : "is invalid");
+    finish(load, load->req->error.code);
 }
 
 static void on_snapshot(const struct reader_source *source, struct slice packed)
@@ -109,25 +109,24 @@ static const struct catalog_group *metadata_group(const struct catalog *catalog)
     return g != NULL && catalog_group_is_whole(g) ? g : NULL;
 }
 
-static void on_done(void *data, int status, const Flotilla__Archive__Extent *object, const char *message)
+static void on_done(void *data, const Flotilla__Archive__Extent *object, const struct error *error)
 {
     struct archived_metadata *load = data;
     struct archived_metadata_req *req = load->req;
     char name[BUCKET_NAME_SIZE];
-    if (status != 0) {
-        req->bad_cut = fetch_status_is_damage(status) ? object->object_cut : 0;
-        snprintf(req->message, sizeof req->message, "%s", message);
+    if (error != NULL) {
+        req->bad_cut = fetch_status_is_damage(error->code) ? object->object_cut : 0;
+        error_copy(&req->error, error);
     } else if (metadata_group(load->catalog) == NULL) {
-        status = ERR_CORRUPT;
         req->bad_cut = catalog_number(load->catalog);
-        snprintf(req->message, sizeof req->message, "the object %s lacks the metadata",
-                 archive_cut_name(req->bad_cut, name));
+        error_set(&req->error, ERR_CORRUPT, "the object %s lacks the metadata",
+                  archive_cut_name(req->bad_cut, name));
     } else {
         metadata_each_stored_topic(load->metadata, limit_starts, load);
         req->metadata = load->metadata;
         load->metadata = NULL;
     }
-    finish(load, status);
+    finish(load, req->error.code);
 }
 
 void archived_metadata_load(struct archived_metadata_req *req, struct env *env, struct bucket *b,

@@ -71,15 +71,15 @@ static void parse(struct env_work *job)
 {
     struct fetch *f = container_of(job, struct fetch, job);
     char name[BUCKET_NAME_SIZE];
-    for (struct fetched_extent *e = f->extents; e < f->extents + f->count && f->status == 0; e++) {
+    for (struct fetched_extent *e = f->extents; e < f->extents + f->count && f->error.code == 0; e++) {
         /* A slice without an owner is copied from, so the worker changes no shared reference count. */
         struct slice bytes = {NULL, f->req.content.data + (e->extent.position - f->position), e->extent.size};
         if (e->extent.first_index == 0 ? parse_snapshot(e, bytes) : parse_entries(e, bytes))
             continue;
-        f->status = ERR_CORRUPT;
+
         f->is_invalid = true;
-        snprintf(f->message, sizeof f->message, "the object %s has invalid content at byte %" PRIu32,
-                 archive_object_name(&e->extent, name), e->extent.position);
+        error_set(&f->error, ERR_CORRUPT, "the object %s has invalid content at byte %" PRIu32,
+                  archive_object_name(&e->extent, name), e->extent.position);
     }
 }
 
@@ -103,8 +103,7 @@ static void on_read(struct bucket_req *req, int status)
         env_work(f->env, &f->job, parse, on_parsed);
         return;
     }
-    memcpy(f->message, req->message, sizeof f->message);
-    f->status = status;
+    error_copy(&f->error, &req->error);
     f->is_done = true;
     f->cb(f);
 }

@@ -24,10 +24,9 @@ struct fetch {
     struct fetched_extent *extents; /* read-only from here */
     size_t count;
     bool is_done;
-    bool is_invalid; /* The object could be read, but has the wrong content. */
-    int status; /* 0 or an error of bucket.h. `message` then names the object. */
-    char message[BUCKET_MESSAGE_SIZE];
-    struct env *env; /* private from here */
+    bool is_invalid;    /* The object could be read, but has the wrong content. */
+    struct error error; /* None, or one of bucket.h, which names the object. */
+    struct env *env;    /* private from here */
     struct bucket_req req;
     struct env_work job;
     bool is_working;

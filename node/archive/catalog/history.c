@@ -68,6 +68,10 @@ static void finish(struct history_search *s, int status)
 {
     struct history_req *req = s->req;
     void (*cb)(struct history_req * req, int status) = s->cb;
+    if (status == 0)
+        error_clear(&req->error); /* The bisection may have passed an unreadable cut. */
+
+    ASSERT(req->error.code == status);
     /* Callers take the catalog for that of the cut that was found. */
     ASSERT(status != 0 || req->found != NULL);
     ASSERT(status != 0 || s->catalog == NULL || s->catalog->header->id == req->found->id);
@@ -78,34 +82,34 @@ static void finish(struct history_search *s, int status)
 
 static void fail(struct history_search *s, int status, const char *message)
 {
-    snprintf(s->req->message, sizeof s->req->message, "%s", message);
-    finish(s, status);
+    finish(s, error_set(&s->req->error, status, "%s", message));
 }
 
 static int note_bad_cut(struct history_search *s, uint64_t number, const char *reason)
 {
     char name[BUCKET_NAME_SIZE];
     s->req->bad_cut = number;
-    snprintf(s->req->message, sizeof s->req->message, "the object %s %s", archive_cut_name(number, name),
-             reason);
-    return ERR_CORRUPT;
+    return error_set(&s->req->error, ERR_CORRUPT, "the object %s %s", archive_cut_name(number, name), reason);
 }
 
 static int check_version(struct history_search *s, uint64_t number, const Flotilla__Archive__Header *h)
 {
-    char reason[160] = ENVELOPE_OTHER_FORMAT;
+    char name[BUCKET_NAME_SIZE];
     uint32_t max_level = env_max_feature_level(bucket_env(s->bucket));
-    if (h->format == ARCHIVE_FORMAT) {
-        if (h->feature_level <= max_level)
-            return 0;
-        s->req->unsupported = archive_header_copy(h);
-        snprintf(reason, sizeof reason,
-                 "has feature level %" PRIu32 ", but this flotillad supports only up to %" PRIu32
-                 "; upgrade this cluster",
-                 h->feature_level, max_level);
-    }
-    note_bad_cut(s, number, reason);
-    return ERR_UNSUPPORTED_VERSION;
+    if (h->format == ARCHIVE_FORMAT && h->feature_level <= max_level)
+        return 0;
+
+    s->req->bad_cut = number;
+    archive_cut_name(number, name);
+    if (h->format != ARCHIVE_FORMAT)
+        return error_set(&s->req->error, ERR_UNSUPPORTED_VERSION, "the object %s " ENVELOPE_OTHER_FORMAT,
+                         name);
+
+    s->req->unsupported = archive_header_copy(h);
+    return error_set(&s->req->error, ERR_UNSUPPORTED_VERSION,
+                     "the object %s has feature level %" PRIu32
+                     ", but this flotillad supports only up to %" PRIu32 "; upgrade this cluster",
+                     name, h->feature_level, max_level);
 }
 
 static bool is_valid_header(const Flotilla__Archive__Header *h, uint64_t number)
@@ -114,7 +118,7 @@ static bool is_valid_header(const Flotilla__Archive__Header *h, uint64_t number)
            h->restore_point <= number && h->stale_restore_point <= number;
 }
 
-/* Converts the result of a read. Returns 0 and the cut, or an error whose message is in the request. */
+/* Converts the result of a read. Returns 0 and the cut, or the error that it has put into the request. */
 static int decode(struct history_search *s, struct bucket_req *read, int status, uint64_t number,
                   Flotilla__Archive__Cut **cut)
 {
@@ -123,8 +127,7 @@ static int decode(struct history_search *s, struct bucket_req *read, int status,
         return note_bad_cut(s, number, "is missing");
     if (status != 0) {
         s->req->bad_cut = number;
-        memcpy(s->req->message, read->message, sizeof s->req->message);
-        return status;
+        return error_copy(&s->req->error, &read->error);
     }
     *cut = flotilla__archive__cut__unpack(NULL, read->content.size, read->content.data);
     s->req->read_bytes += read->content.size;
@@ -198,9 +201,8 @@ static void on_section_read(struct bucket_req *req, int status)
     s->req->bad_cut = s->next_applied;
     archive_section_name((*next_cut(s))->header, s->next_section, s->req->bad_section);
     if (status == 0)
-        snprintf(req->message, sizeof req->message, "the object %s is not a valid section",
-                 s->req->bad_section);
-    fail(s, status == 0 || status == ERR_NOT_FOUND ? ERR_CORRUPT : status, req->message);
+        error_set(&req->error, ERR_CORRUPT, "the object %s is not a valid section", s->req->bad_section);
+    fail(s, status == 0 || status == ERR_NOT_FOUND ? ERR_CORRUPT : status, req->error.message);
 }
 
 /* Returns true, and reads the next section, if the cut has to wait for one. */
@@ -399,7 +401,7 @@ static void on_listed(struct bucket_req *req, int status)
     struct history_search *s = req->data;
     if (status != 0 || s->count > LISTED_MAX) {
         fail(s, status != 0 ? status : ERR_TOO_LARGE,
-             status != 0 ? req->message : "the archive has too many cuts");
+             status != 0 ? req->error.message : "the archive has too many cuts");
         return;
     }
     s->numbers = memory_realloc(s->numbers, (s->count + req->name_count + 1) * sizeof *s->numbers);

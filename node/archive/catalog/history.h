@@ -37,7 +37,7 @@ struct history_req {
     /* After ERR_UNSUPPORTED_VERSION: the cut whose feature level is too high, or NULL. It serves only to find
      * the archive's owner. */
     Flotilla__Archive__Header *unsupported;
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
 
     /* Private. */
     struct history_search *search;

@@ -158,7 +158,7 @@ static void fetch_again(struct archive_reader *r, const struct fetch *failed, si
 /* A corrupt object may have intact extents, which a bisection finds. */
 static void skip_damage(struct archive_reader *r, struct fetch *f)
 {
-    if (f->status == ERR_CORRUPT && f->count > 1) {
+    if (f->error.code == ERR_CORRUPT && f->count > 1) {
         fetch_again(r, f, f->count / 2, f->count);
         fetch_again(r, f, 0, f->count / 2);
     } else {
@@ -182,16 +182,17 @@ static void on_timer(struct env_timer *timer)
     struct fetch *f = first_fetch(r);
     if (r->is_paused || (f != NULL && !f->is_done))
         return;
-    if (f != NULL && r->damaged != NULL && fetch_status_is_damage(f->status) && f->status != ERR_WRONG_KEY) {
+    if (f != NULL && r->damaged != NULL && fetch_status_is_damage(f->error.code) &&
+        f->error.code != ERR_WRONG_KEY) {
         skip_damage(r, f);
         return;
     }
     r->is_delivering = true;
-    r->is_over = f == NULL || f->status != 0;
+    r->is_over = f == NULL || f->error.code != 0;
     if (f == NULL)
-        r->callbacks.done(r->data, 0, NULL, "");
-    else if (f->status != 0)
-        r->callbacks.done(r->data, f->status, &f->extents[0].extent, f->message);
+        r->callbacks.done(r->data, NULL, NULL);
+    else if (f->error.code != 0)
+        r->callbacks.done(r->data, &f->extents[0].extent, &f->error);
     else
         deliver(r, f);
     r->is_delivering = false;

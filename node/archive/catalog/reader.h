@@ -22,9 +22,9 @@ struct reader_callbacks {
     /* Receives all entries of one extent, verified. Use slice_ref to keep their bytes. */
     void (*entries)(const struct reader_source *source, const Flotilla__Archive__Extent *extent,
                     const struct log_entry *entries, unsigned count);
-    /* Is called last, with 0 or an error of bucket.h. `object` is then the extent that could not be read, and
-     * `message` names its object. */
-    void (*done)(void *data, int status, const Flotilla__Archive__Extent *object, const char *message);
+    /* Is called last. `error` is NULL, or one of bucket.h. `object` is then the extent that could not be
+     * read. */
+    void (*done)(void *data, const Flotilla__Archive__Extent *object, const struct error *error);
 };
 
 /* Copies `sources`. Their groups must stay unchanged until the reader is destroyed. */
@@ -45,7 +45,7 @@ struct archived_metadata_req {
     void *data;
     struct metadata *metadata; /* Result. The callback takes it over. */
     uint64_t bad_cut;          /* After a failure, the number in the name of the object that caused it. */
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct archived_metadata *load; /* private */
 };
 /* Computes the cluster metadata as of the catalog's cut. The catalog must stay unchanged until `cb`, which

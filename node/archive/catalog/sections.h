@@ -11,7 +11,7 @@ struct section_writer {
     struct bucket *bucket;
     const struct catalog *catalog;     /* It must not change until the callback. */
     Flotilla__Archive__Header *header; /* Of the cut. The writer records the sections in it. */
-    /* Receives 0 and a reference to the cut's content, or an error of bucket.h with `request.message`. */
+    /* Receives 0 and a reference to the cut's content, or an error of bucket.h with `request.error`. */
     void (*cb)(struct section_writer *w, int status, struct slice content);
     struct bucket_req request; /* bucket_req_stop cancels the writer. */
     struct catalog_cursor at;  /* Private. */

@@ -50,10 +50,9 @@ struct part {
 struct clone_builder {
     const struct clone_options *options;
     Flotilla__CloneJob *job;
-    void (*done)(void *data, int status, const char *message);
+    void (*done)(void *data, const struct error *error);
     void *data;
-    int status;
-    char message[CLONE_MESSAGE_SIZE];
+    struct error error; /* The first one. */
 
     /* The next step runs once nothing is pending or awaited. Only what is awaited can be canceled. */
     void (*step)(struct clone_builder *b);
@@ -101,11 +100,10 @@ __attribute__((format(printf, 3, 4))) static void fail(struct clone_builder *b, 
                                                        const char *format, ...)
 {
     va_list arguments;
-    if (b->status != 0)
+    if (b->error.code != 0)
         return;
-    b->status = status;
     va_start(arguments, format);
-    vsnprintf(b->message, sizeof b->message, format, arguments);
+    error_vset(&b->error, status, format, arguments);
     va_end(arguments);
     wake(b);
 }
@@ -118,11 +116,12 @@ static void end_pending(struct clone_builder *b, int status)
     wake(b);
 }
 
-static void end_wait(struct clone_builder *b, int status, const char *message)
+/* `error` is NULL after a success. */
+static void end_wait(struct clone_builder *b, const struct error *error)
 {
     b->is_waiting = false;
-    if (status != 0)
-        fail(b, status, "%s", message);
+    if (error != NULL && b->error.code == 0)
+        error_copy(&b->error, error);
     wake(b);
 }
 
@@ -138,7 +137,7 @@ static void close_logs(struct clone_builder *b)
         p->log = NULL;
         b->pending += log != NULL;
         if (log != NULL)
-            log_close(log, b->status == 0, on_closed, b);
+            log_close(log, b->error.code == 0, on_closed, b);
     }
 }
 
@@ -167,7 +166,7 @@ static void finish(struct clone_builder *b)
     bucket_close(b->bucket);
     bytes_close(&b->commits);
     flotilla__clone_job__free_unpacked(b->job, NULL);
-    b->done(b->data, b->status, b->message);
+    b->done(b->data, &b->error);
     free(b);
 }
 
@@ -181,7 +180,7 @@ static void pace_reader(struct clone_builder *b)
 static void advance(struct env_task *task)
 {
     struct clone_builder *b = container_of(task, struct clone_builder, task);
-    if (b->status != 0) {
+    if (b->error.code != 0) {
         stop_reading(b);
         history_close(&b->history);
         archived_metadata_stop(&b->load);
@@ -266,7 +265,7 @@ static void on_entries(const struct reader_source *source, const Flotilla__Archi
     struct part *p = source->data;
     if (replay_entries(&p->replay, entries, count) != 0)
         fail_for_content(p);
-    if (p->log != NULL && p->builder->status == 0)
+    if (p->log != NULL && p->builder->error.code == 0)
         store(p, extent, entries, count);
 }
 
@@ -278,10 +277,10 @@ static void on_snapshot(const struct reader_source *source, struct slice record)
         fail_for_content(p);
 }
 
-static void on_read(void *data, int status, const Flotilla__Archive__Extent *object, const char *message)
+static void on_read(void *data, const Flotilla__Archive__Extent *object, const struct error *error)
 {
     (void)object;
-    end_wait(data, status, message);
+    end_wait(data, error);
 }
 
 static void read_parts(struct clone_builder *b, void (*step)(struct clone_builder *b))
@@ -399,7 +398,9 @@ static void on_sealed(struct journal_wait *wait, int status)
 {
     struct clone_builder *b = wait->data;
     wait->data = NULL;
-    end_wait(b, status, "the journal has failed");
+    if (status != 0)
+        fail(b, status, "the journal has failed");
+    end_wait(b, NULL);
 }
 
 static bool is_inbox(const struct part *p)
@@ -436,7 +437,8 @@ static void seal(struct clone_builder *b)
 
 static void on_duplicated(struct remote_copier *c, int status)
 {
-    end_wait(c->data, status, c->message);
+
+    end_wait(c->data, status != 0 ? &c->error : NULL);
 }
 
 /* The archived cluster may not have adopted all objects of its own restore. */
@@ -446,11 +448,11 @@ static void on_archived_metadata(struct archived_metadata_req *req, int status)
     const struct bucket_options source = clone_bucket_options(b->options, b->job->url);
     if (status == 0) {
         Flotilla__Remote__Location *l = location_unpack(metadata_archive(req->metadata)->remote);
-        status = inheritance_open(&b->archives, b->bucket, source, l, req->message);
+        status = inheritance_open(&b->archives, b->bucket, source, l, &req->error);
         location_free(l);
         metadata_destroy(req->metadata);
     }
-    end_wait(b, status, req->message);
+    end_wait(b, status != 0 ? &req->error : NULL);
 }
 
 static bool needs_duplicates(const struct part *p)
@@ -679,22 +681,22 @@ static void on_catalog(struct history_req *req, int status)
 {
     struct clone_builder *b = req->data;
     if (status == 0 && req->found->id != b->job->cut_id)
-        end_wait(b, ERR_NOT_FOUND, "it reads another archive than the node that has started the restore");
-    else
-        end_wait(b, status, req->message);
+        status = error_set(&req->error, ERR_NOT_FOUND,
+                           "it reads another archive than the node that has started the restore");
+    end_wait(b, status != 0 ? &req->error : NULL);
 }
 
 static void load_catalog(struct clone_builder *b)
 {
-    b->status = clone_open_bucket(b->options, b->job->url, &b->bucket, b->message);
-    if ((b->is_waiting = b->status == 0))
+    b->is_waiting = clone_open_bucket(b->options, b->job->url, &b->bucket, &b->error) == 0;
+    if (b->is_waiting)
         history_load(&b->history, b->bucket, (struct history_query){HISTORY_CUT, .number = b->job->cut},
                      &b->catalog, on_catalog);
     then(b, check_space);
 }
 
 struct clone_builder *builder_start(const struct clone_options *o, const Flotilla__CloneJob *job,
-                                    void (*done)(void *data, int status, const char *message), void *data)
+                                    void (*done)(void *data, const struct error *error), void *data)
 {
     struct clone_builder *b = memory_zalloc(sizeof *b);
     b->options = o;

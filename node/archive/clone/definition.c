@@ -22,7 +22,7 @@ struct clone_definition {
     const struct clone_query *query;
     struct arena *arena;
     Flotilla__CloneJob *job;
-    bool has_archive; /* Of the current cluster. */
+    bool has_archive;    /* Of the current cluster. */
     int64_t restored_ms; /* The restore point as a time of the current cluster. */
 };
 
@@ -306,7 +306,7 @@ static const char *obstacle(const struct topic_meta *topic, const struct queue_m
 
 int definition_fill(const struct clone_options *o, const struct metadata *archived,
                     const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
-                    Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE])
+                    Flotilla__CloneJob *job, struct error *error)
 {
     struct clone_definition d = {.archived = archived,
                                  .current = cluster_metadata(o->cluster),
@@ -335,6 +335,6 @@ int definition_fill(const struct clone_options *o, const struct metadata *archiv
         (define_topic(&d, topic, now_ms) != 0 || (queue != NULL && define_queue(&d, queue, now_ms) != 0)))
         reason = "its settings exceed a limit";
     if (reason != NULL)
-        snprintf(message, CLONE_MESSAGE_SIZE, "cannot restore %s: %s", query->source, reason);
-    return reason != NULL ? ERR_INVALID_ARGUMENT : 0;
+        return error_set(error, ERR_INVALID_ARGUMENT, "cannot restore %s: %s", query->source, reason);
+    return 0;
 }

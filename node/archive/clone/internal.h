@@ -18,9 +18,8 @@ struct clone_runner {
 
     struct clone_builder *builder; /* NULL between two attempts. */
     uint64_t done_bytes;
-    int status; /* The result of the last attempt, if `has_result` is true. */
-    bool has_result;
-    char message[CLONE_MESSAGE_SIZE];
+    bool has_result;              /* The last attempt has succeeded, or has failed for good. */
+    struct error error;           /* That of the last attempt, until another one advances. */
     uint64_t retry_ms, report_ms; /* The earliest times of the next attempt and report of progress. */
 
     struct cluster_op report;
@@ -31,26 +30,25 @@ struct clone_runner {
 
 /* In these two, the URL "" selects the cluster's own archive. */
 struct bucket_options clone_bucket_options(const struct clone_options *o, const char *url);
-/* Returns 0, or an error and a message. */
 int clone_open_bucket(const struct clone_options *o, const char *url, struct bucket **bucket,
-                      char message[CLONE_MESSAGE_SIZE]);
+                      struct error *error);
 
 /* ---- definition.c ---- */
 
 /* Returns true if the archived metadata has the topic or queue. */
 bool definition_exists(const struct metadata *archived, const struct clone_query *query);
 /* Describes the clone of a topic or queue that exists. `job` then points into `arena`, `archived` and
- * `query`. Returns 0, or an error and a message. */
+ * `query`. */
 int definition_fill(const struct clone_options *o, const struct metadata *archived,
                     const struct catalog *catalog, const struct clone_query *query, struct arena *arena,
-                    Flotilla__CloneJob *job, char message[CLONE_MESSAGE_SIZE]);
+                    Flotilla__CloneJob *job, struct error *error);
 
 /* ---- builder.c ---- */
 
 /* Builds this node's replicas, except those that are complete. Copies the job. `done` runs exactly once, when
- * no log is open any more, and the builder is freed afterwards. A status of 0 means that all are durable. */
+ * no log is open any more, and the builder is freed afterwards. The code 0 means that all are durable. */
 struct clone_builder *builder_start(const struct clone_options *o, const Flotilla__CloneJob *job,
-                                    void (*done)(void *data, int status, const char *message), void *data);
+                                    void (*done)(void *data, const struct error *error), void *data);
 void builder_abort(struct clone_builder *b);
 uint64_t builder_done_bytes(const struct clone_builder *b); /* Includes those of earlier attempts. */
 bool builder_is_duplicating(const struct clone_builder *b); /* That adds nothing to the above. */

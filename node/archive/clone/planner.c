@@ -35,10 +35,10 @@ struct clone_planner {
     int64_t found_ms; /* The latest restore point that is known to have the name, or 0. */
 };
 
-static void finish(struct clone_planner *p, int status, const Flotilla__CloneJob *job, const char *message)
+static void finish(struct clone_planner *p, const Flotilla__CloneJob *job, const struct error *error)
 {
     p->runner->planner = NULL;
-    p->cb(p->data, status, job, message);
+    p->cb(p->data, job, error);
     archived_metadata_stop(&p->load);
     history_close(&p->history);
     catalog_clear(&p->catalog);
@@ -62,24 +62,24 @@ static int64_t cut_timestamp_ms(const struct clone_planner *p)
 
 static void fail_as_missing(struct clone_planner *p)
 {
-    char message[CLONE_MESSAGE_SIZE], time[TIME_TEXT_SIZE];
+    struct error error;
+    char time[TIME_TEXT_SIZE];
     const char *kind = p->query.vhost != NULL ? "queue" : "topic";
     if (p->query.at_ms != INT64_MAX)
-        snprintf(message, sizeof message,
-                 "the restore point %s has no %s %s; omit --at to search for the last one that has it",
-                 format_time(cut_timestamp_ms(p), time), kind, p->query.source);
+        error_set(&error, ERR_NOT_FOUND,
+                  "the restore point %s has no %s %s; omit --at to search for the last one that has it",
+                  format_time(cut_timestamp_ms(p), time), kind, p->query.source);
     else if (p->found_ms != 0)
-        snprintf(message, sizeof message,
-                 "the newest restore point has no %s %s; to restore the last one that has it, add --at %s",
-                 kind, p->query.source, format_time(p->found_ms, time));
+        error_set(&error, ERR_NOT_FOUND,
+                  "the newest restore point has no %s %s; to restore the last one that has it, add --at %s",
+                  kind, p->query.source, format_time(p->found_ms, time));
     else
-        snprintf(
-            message, sizeof message,
+        error_set(
+            &error, ERR_NOT_FOUND,
             "neither the newest restore point nor a sample of earlier ones has the %s %s; check the name, or "
-            "add --at "
-            "with a time at which it existed (flotilla backup list shows the window)",
+            "add --at with a time at which it existed (flotilla backup list shows the window)",
             kind, p->query.source);
-    finish(p, ERR_NOT_FOUND, NULL, message);
+    finish(p, NULL, &error);
 }
 
 static void on_history(struct history_req *req, int status);
@@ -128,19 +128,20 @@ static bool has_stale_source(const Flotilla__CloneJob *job, const Flotilla__Arch
 /* A stale cut serves only a source whose own partitions are all at its instant. */
 static void plan_job(struct clone_planner *p, const struct metadata *archived)
 {
-    char message[CLONE_MESSAGE_SIZE] = "";
+    struct error error;
     Flotilla__CloneJob job;
     struct arena arena;
     arena_init(&arena, SIZE_MAX);
-    int status =
-        definition_fill(&p->runner->options, archived, &p->catalog, &p->query, &arena, &job, message);
+    int status = definition_fill(&p->runner->options, archived, &p->catalog, &p->query, &arena, &job, &error);
     if (status == 0 && has_stale_source(&job, p->catalog.header)) {
         p->query.at_ms = p->catalog.header->time_ms;
         history_load(&p->history, p->bucket,
                      (struct history_query){HISTORY_RESTORE_POINT, .at_ms = p->query.at_ms}, &p->catalog,
                      on_history);
+    } else if (status == 0) {
+        finish(p, &job, NULL);
     } else {
-        finish(p, status, status == 0 ? &job : NULL, message);
+        finish(p, NULL, &error);
     }
     arena_close(&arena);
 }
@@ -148,19 +149,19 @@ static void plan_job(struct clone_planner *p, const struct metadata *archived)
 /* The clone would bring entries into the cluster that some of its nodes may be unable to apply. */
 static void fail_for_level(struct clone_planner *p, uint32_t level)
 {
-    char message[CLONE_MESSAGE_SIZE];
-    snprintf(message, sizeof message,
-             "the restore point has feature level %" PRIu32 ", but this cluster only %" PRIu32
-             "; run `flotilla cluster upgrade` first",
-             p->catalog.header->feature_level, level);
-    finish(p, ERR_UNSUPPORTED_VERSION, NULL, message);
+    struct error error;
+    error_set(&error, ERR_UNSUPPORTED_VERSION,
+              "the restore point has feature level %" PRIu32 ", but this cluster only %" PRIu32
+              "; run `flotilla cluster upgrade` first",
+              p->catalog.header->feature_level, level);
+    finish(p, NULL, &error);
 }
 
 static void on_metadata(struct archived_metadata_req *req, int status)
 {
     struct clone_planner *p = req->data;
     if (status != 0) {
-        finish(p, status, NULL, req->message);
+        finish(p, NULL, &req->error);
         return;
     }
     struct metadata *archived = req->metadata;
@@ -187,20 +188,20 @@ static void on_history(struct history_req *req, int status)
         p->stride = 0;
         search(p);
     } else {
-        finish(p, status, NULL, req->message);
+        finish(p, NULL, &req->error);
     }
 }
 
 int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
-               char message[CLONE_MESSAGE_SIZE])
+               struct error *error)
 {
     struct bucket *bucket;
-    if (r->planner != NULL || r->stopped != NULL) {
-        snprintf(message, CLONE_MESSAGE_SIZE, "the node is %s; try again",
-                 r->planner != NULL ? "preparing another restore" : "stopping");
-        return r->planner != NULL ? ERR_IN_USE : ERR_SHUTTING_DOWN;
-    }
-    int status = clone_open_bucket(&r->options, query->url, &bucket, message);
+    if (r->planner != NULL)
+        return error_set(error, ERR_IN_USE, "the node is preparing another restore; try again");
+    if (r->stopped != NULL)
+        return error_set(error, ERR_SHUTTING_DOWN, "the node is stopping; try again");
+
+    int status = clone_open_bucket(&r->options, query->url, &bucket, error);
     if (status != 0)
         return status;
     struct clone_planner *p = r->planner = memory_alloc(sizeof *p);
@@ -222,5 +223,5 @@ int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_pl
 void clone_plan_abort(struct clone_runner *r, int status)
 {
     if (r->planner != NULL)
-        finish(r->planner, status, NULL, error_text(status));
+        finish(r->planner, NULL, &(struct error){.code = status});
 }

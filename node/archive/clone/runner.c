@@ -14,6 +14,7 @@ enum {
     CHECK_MS = 1000,
     RETRY_MS = 5000,
     REPORT_MS_PER_NODE = 500, /* Progress thus costs the metadata log two entries per second at most. */
+    FAILURE_SIZE = 732,       /* The limit on the text that the metadata stores for a failed job. */
 };
 
 struct bucket_options clone_bucket_options(const struct clone_options *o, const char *url)
@@ -25,13 +26,12 @@ struct bucket_options clone_bucket_options(const struct clone_options *o, const 
 }
 
 int clone_open_bucket(const struct clone_options *o, const char *url, struct bucket **bucket,
-                      char message[CLONE_MESSAGE_SIZE])
+                      struct error *error)
 {
     const struct bucket_options options = clone_bucket_options(o, url);
     if (options.url[0] != '\0')
-        return bucket_open(&options, bucket, message, CLONE_MESSAGE_SIZE);
-    snprintf(message, CLONE_MESSAGE_SIZE, "the setting archive is not set; name the URL of an archive");
-    return ERR_INVALID_CONFIG;
+        return bucket_open(&options, bucket, error);
+    return error_set(error, ERR_INVALID_CONFIG, "the setting archive is not set; name the URL of an archive");
 }
 
 static void on_reported(struct cluster_op *op)
@@ -50,10 +50,10 @@ static void send_change(struct clone_runner *r, Flotilla__ChangeClone *change)
 
 static void report_failure(struct clone_runner *r, const char *reason)
 {
-    char message[CLONE_MESSAGE_SIZE + 32];
+    char message[FAILURE_SIZE];
     Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
-    snprintf(message, sizeof message, "node %" PRIu32 ": %s", host_of_node(cluster_self(r->options.cluster)),
-             reason);
+    snprintf(message, sizeof message, "node %" PRIu32 ": %.700s",
+             host_of_node(cluster_self(r->options.cluster)), reason);
     change.change_case = FLOTILLA__CHANGE_CLONE__CHANGE_FAIL;
     change.fail = message;
     send_change(r, &change);
@@ -67,13 +67,13 @@ static void report_progress(struct clone_runner *r, const Flotilla__CloneJob *jo
     uint64_t now_ms = env_now_ms(r->options.env);
     if (r->builder != NULL && builder_done_bytes(r->builder) > r->done_bytes) {
         r->done_bytes = builder_done_bytes(r->builder);
-        r->message[0] = '\0';
+        error_clear(&r->error);
     }
     if (r->builder != NULL && builder_is_duplicating(r->builder))
-        snprintf(r->message, sizeof r->message, "it is duplicating the remote records, which the sizes omit");
+        error_set(&r->error, ERR_NOT_READY, "it is duplicating the remote records, which the sizes omit");
     node.done_bytes = r->done_bytes;
-    node.is_done = r->has_result && r->status == 0;
-    node.obstacle = r->message;
+    node.is_done = r->has_result && r->error.code == 0;
+    node.obstacle = r->error.message;
     bool has_news = node.done_bytes != known->done_bytes || strcmp(node.obstacle, known->obstacle) != 0;
     if (!node.is_done && (!has_news || now_ms < r->report_ms))
         return;
@@ -85,7 +85,7 @@ static void report_progress(struct clone_runner *r, const Flotilla__CloneJob *jo
 
 static void on_check(struct env_timer *timer);
 
-static void on_built(void *data, int status, const char *message)
+static void on_built(void *data, const struct error *error)
 {
     struct clone_runner *r = data;
     r->done_bytes = builder_done_bytes(r->builder);
@@ -95,10 +95,9 @@ static void on_built(void *data, int status, const char *message)
         return;
     }
     /* Only an outage of the bucket ends by itself. */
-    r->has_result = status != ERR_UNREACHABLE && status != ERR_CANCELED;
-    r->status = status;
+    r->has_result = error->code != ERR_UNREACHABLE && error->code != ERR_CANCELED;
     r->retry_ms = env_now_ms(r->options.env) + RETRY_MS;
-    snprintf(r->message, sizeof r->message, "%s", message);
+    error_copy(&r->error, error);
     env_timer_start(r->options.env, &r->timer, 0, on_check);
 }
 
@@ -108,8 +107,8 @@ static void run_job(struct clone_runner *r, const Flotilla__CloneJob *job, const
         r->builder = builder_start(&r->options, job, on_built, r);
     if (r->is_reporting)
         return;
-    if (r->has_result && r->status != 0)
-        report_failure(r, r->message);
+    if (r->has_result && r->error.code != 0)
+        report_failure(r, r->error.message);
     else if (!known->is_done)
         report_progress(r, job, known);
     else if (!builder_is_complete(&r->options,
@@ -125,7 +124,7 @@ static void note_job(struct clone_runner *r, const Flotilla__CloneJob *job)
     r->job_state = job->state;
     r->has_result = false;
     r->done_bytes = r->retry_ms = r->report_ms = 0;
-    r->message[0] = '\0';
+    error_clear(&r->error);
 }
 
 static void on_check(struct env_timer *timer)

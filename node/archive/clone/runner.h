@@ -41,8 +41,6 @@ struct clone_runner *clone_runner_create(const struct clone_options *options);
 void clone_runner_stop(struct clone_runner *r, void (*stopped)(void *data), void *data);
 void clone_runner_destroy(struct clone_runner *r);
 
-enum { CLONE_MESSAGE_SIZE = 700 };
-
 /* The strings must stay valid until the callback. */
 struct clone_query {
     const char *url;   /* "" selects the setting `archive`. */
@@ -50,13 +48,13 @@ struct clone_query {
     const char *source, *name;
     int64_t at_ms; /* INT64_MAX selects the newest restore point. */
 };
-/* Receives 0 and a job that lacks only its id and its placement, or an error and a message. Both are valid
- * during the call. */
-typedef void (*clone_plan_cb)(void *data, int status, const Flotilla__CloneJob *job, const char *message);
-/* Reads the archive and plans a job. Returns 0, or an error and a message, in which case `cb` does not run. A
+/* Receives either a job that lacks only its id and its placement, or an error. The other argument is NULL.
+ * Both are valid during the call. */
+typedef void (*clone_plan_cb)(void *data, const Flotilla__CloneJob *job, const struct error *error);
+/* Reads the archive and plans a job. If that returns an error, `cb` does not run. A
  * node plans one job at a time. */
 int clone_plan(struct clone_runner *r, const struct clone_query *query, clone_plan_cb cb, void *data,
-               char message[CLONE_MESSAGE_SIZE]);
+               struct error *error);
 /* Calls the callback of a pending plan with `status`, from inside this call. */
 void clone_plan_abort(struct clone_runner *r, int status);
 

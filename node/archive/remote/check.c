@@ -88,14 +88,15 @@ static void on_pause_over(struct env_timer *timer)
     remote_walk_next(&container_of(timer, struct remote_check, pause)->walk, on_walked);
 }
 
-static void end_object(struct remote_check *c, int status, bool is_invalid, char *message)
+static void end_object(struct remote_check *c, bool is_invalid, struct error *error)
 {
+    const int status = error->code;
     Flotilla__Archive__Damage object = FLOTILLA__ARCHIVE__DAMAGE__INIT;
     Flotilla__Remote__Part described;
     const struct remote_part *part = &c->walk.part;
     char name[BUCKET_NAME_SIZE];
     if (status != 0 && !fetch_status_is_damage(status)) {
-        c->options.done(c->options.data, status, message);
+        c->options.done(c->options.data, error);
         return;
     }
     if (status != 0) {
@@ -104,7 +105,7 @@ static void end_object(struct remote_check *c, int status, bool is_invalid, char
     }
     remote_object_name(current(c)->id, part->object, object.name = name);
     remote_part_to_message(part, object.part = &described);
-    object.message = message;
+    object.message = error->message;
     object.size = (uint64_t)part->position + part->size;
     object.is_invalid = is_invalid;
     uint64_t pause_ms = c->options.checked(c->options.data, current(c)->id, &object, status);
@@ -121,16 +122,20 @@ static void on_parsed(struct env_work *job)
 {
     struct parsing *p = container_of(job, struct parsing, job);
     struct remote_check *c = p->check;
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
+    char name[BUCKET_NAME_SIZE];
     int status = p->status;
     slice_unref(&p->content);
     free(p);
     if (c == NULL)
         return;
     c->parsing = NULL;
-    snprintf(message, sizeof message, "the object %s does not have the content that its remote log describes",
-             remote_object_name(current(c)->id, c->walk.part.object, name));
-    end_object(c, status, status != 0, message);
+
+    struct error error;
+    error_clear(&error);
+    if (status != 0)
+        error_set(&error, status, "the object %s does not have the content that its remote log describes",
+                  remote_object_name(current(c)->id, c->walk.part.object, name));
+    end_object(c, status != 0, &error);
 }
 
 static void on_read(struct bucket_req *req, int status);
@@ -150,7 +155,7 @@ static void on_read(struct bucket_req *req, int status)
         return;
     }
     if (status != 0) {
-        end_object(c, status, false, req->message);
+        end_object(c, false, &req->error);
         return;
     }
     c->parsing = memory_alloc(sizeof *c->parsing);
@@ -164,15 +169,15 @@ static void on_read(struct bucket_req *req, int status)
 static bool walk_next_part(struct remote_check *c);
 
 /* The check of the cuts reports damage in the newest restore point, so that is no failure here. */
-static void end_lookup(struct remote_check *c, int status, const char *message)
+static void end_lookup(struct remote_check *c, const struct error *error)
 {
     history_close(&c->history);
     catalog_clear(&c->newest);
     c->inheritance.url = NULL;
-    if (status != 0 && !fetch_status_is_damage(status))
-        c->options.done(c->options.data, status, message);
+    if (error->code != 0 && !fetch_status_is_damage(error->code))
+        c->options.done(c->options.data, error);
     else if (!walk_next_part(c))
-        c->options.done(c->options.data, 0, "");
+        c->options.done(c->options.data, NULL);
 }
 
 static void on_metadata(struct archived_metadata_req *req, int status)
@@ -180,21 +185,25 @@ static void on_metadata(struct archived_metadata_req *req, int status)
     struct remote_check *c = req->data;
     if (status == 0) {
         Flotilla__Remote__Location *l = location_unpack(metadata_archive(req->metadata)->remote);
-        status = inheritance_open(&c->archives, c->options.bucket, c->inheritance, l, req->message);
+        (void)inheritance_open(&c->archives, c->options.bucket, c->inheritance, l, &req->error);
         location_free(l);
         metadata_destroy(req->metadata);
     }
-    end_lookup(c, status, req->message);
+    end_lookup(c, &req->error);
 }
 
 /* An earlier restore point's list could hide that the archive has lost an object after adopting it. */
 static void on_newest_restore_point(struct history_req *req, int status)
 {
     struct remote_check *c = req->data;
-    if (status == 0)
+    if (status == 0) {
         archived_metadata_load(&c->load, c->options.env, c->options.bucket, &c->newest, on_metadata);
-    else
-        end_lookup(c, status, strcpy(c->load.message, req->message));
+        return;
+    }
+
+    /* The end of the lookup closes the request. */
+    error_copy(&c->load.error, &req->error);
+    end_lookup(c, &c->load.error);
 }
 
 void remote_check_follow_inheritance(struct remote_check *c, const struct bucket_options *options)
@@ -245,7 +254,7 @@ static void on_walked(struct remote_walk *w, int status)
     if (status == 0 && w->is_done) {
         remote_walk_close(w);
         if (!walk_next_part(c))
-            c->options.done(c->options.data, 0, "");
+            c->options.done(c->options.data, NULL);
     } else if (!is_new(progress(c), &w->part) &&
                (status == 0 || progress(c)->damaged_end >= w->part.end_offset)) {
         remote_walk_next(w, on_walked);
@@ -255,7 +264,7 @@ static void on_walked(struct remote_walk *w, int status)
     } else if (c->reported_sequence == w->part.object.sequence && fetch_status_is_damage(status)) {
         remote_walk_next(w, on_walked);
     } else {
-        end_object(c, status, false, w->message);
+        end_object(c, false, &w->error);
     }
 }
 

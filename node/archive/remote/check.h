@@ -13,9 +13,9 @@ struct remote_check_options {
     /* Receives each object with 0, or with a status for which fetch_status_is_damage holds. Returns for how
      * long, in ms, the check pauses. */
     uint64_t (*checked)(void *data, uint64_t raft_group_id, Flotilla__Archive__Damage *object, int status);
-    /* Ends remote_check_restore_point with 0, or with the error that has prevented the check. It may destroy
-     * it. */
-    void (*done)(void *data, int status, const char *message);
+    /* Ends remote_check_restore_point with NULL, or with the error that has prevented the check. It may
+     * destroy it. */
+    void (*done)(void *data, const struct error *error);
     void *data;
 };
 

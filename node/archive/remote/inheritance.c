@@ -1,5 +1,5 @@
-#include "node/archive/catalog/catalog.h"
 #include "node/archive/remote/inheritance.h"
+#include "node/archive/catalog/catalog.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +8,7 @@
  * therefore inherits the archive, until its controller finds that this is its own. The keys stay, because the
  * objects need them; the controller keeps those that it has when it fills in the URL. */
 int inheritance_pack(const struct archive_meta *archived, const char *url, int64_t restarted_ms,
-                     struct slice *packed, char *message, size_t message_size)
+                     struct slice *packed, struct error *error)
 {
     *packed = slice_none();
     if (archived->remote.len == 0)
@@ -26,17 +26,16 @@ int inheritance_pack(const struct archive_meta *archived, const char *url, int64
     if (fits)
         *packed = archive_pack(&l.base);
     else
-        snprintf(message, message_size,
-                 "the restore point's remote records are spread over more than %d archives, because no "
-                 "earlier restore "
-                 "had copied them; restore a later point, or the archive %.120s",
-                 INHERITED_URLS_MAX, urls[1]);
+        error_set(error, ERR_TOO_LARGE,
+                  "the restore point's remote records are spread over more than %d archives, because no "
+                  "earlier restore had copied them; restore a later point, or the archive %.120s",
+                  INHERITED_URLS_MAX, urls[1]);
     location_free(old);
     return fits ? 0 : ERR_TOO_LARGE;
 }
 
 int inheritance_open(struct remote_buckets *list, struct bucket *first, struct bucket_options options,
-                     const Flotilla__Remote__Location *l, char message[BUCKET_MESSAGE_SIZE])
+                     const Flotilla__Remote__Location *l, struct error *error)
 {
     const char *first_url = options.url;
     *list = (struct remote_buckets){{first}, 1};
@@ -44,7 +43,7 @@ int inheritance_open(struct remote_buckets *list, struct bucket *first, struct b
         options.url = l->inherited_urls[i];
         if (strcmp(options.url, first_url) == 0)
             continue;
-        int status = bucket_open(&options, &list->items[list->count], message, BUCKET_MESSAGE_SIZE);
+        int status = bucket_open(&options, &list->items[list->count], error);
         if (status != 0) {
             inheritance_close(list);
             return status;

@@ -9,14 +9,14 @@ enum { INHERITED_URLS_MAX = REMOTE_SOURCES_MAX - 1 };
 
 /* Sets `packed` to the Location with which a cluster starts after it has restored `archived` from `url`, or
  * to none if it needs none. `restarted_ms` is that of the new struct archive_meta. The result is
- * deterministic. Returns 0, or ERR_TOO_LARGE and a message. */
+ * deterministic. Returns 0 or ERR_TOO_LARGE. */
 int inheritance_pack(const struct archive_meta *archived, const char *url, int64_t restarted_ms,
-                     struct slice *packed, char *message, size_t message_size);
+                     struct slice *packed, struct error *error);
 
 /* Fills the empty list with `first`, which was opened with `options`, and opens the Location's other archives
- * after it. Returns 0, or an error and a message and leaves the list empty. */
+ * after it. After a failure, the list is empty. */
 int inheritance_open(struct remote_buckets *list, struct bucket *first, struct bucket_options options,
-                     const Flotilla__Remote__Location *l, char message[BUCKET_MESSAGE_SIZE]);
+                     const Flotilla__Remote__Location *l, struct error *error);
 /* Closes all but the first bucket, and empties the list. */
 void inheritance_close(struct remote_buckets *list);
 

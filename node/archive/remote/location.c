@@ -55,30 +55,33 @@ struct location_access location_access_of(const struct archive_config *config, c
     return access;
 }
 
-static void explain_missing_key(uint32_t id, const struct location_access *access, char *message, size_t size)
+static void explain_missing_key(uint32_t id, const struct location_access *access, struct error *error)
 {
     if (id == 0)
-        snprintf(message, size, "the remote records are not encrypted, but archive-unencrypted is not set");
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the remote records are not encrypted, but archive-unencrypted is not set");
     else if (access->keys.items[0] == 0)
-        snprintf(message, size, "the remote records are encrypted, but archive-key-file is not set");
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the remote records are encrypted, but archive-key-file is not set");
     else
-        snprintf(message, size, "the remote records need the key %08" PRIx32 ", which archive-key-file lacks",
-                 id);
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the remote records need the key %08" PRIx32 ", which archive-key-file lacks", id);
 }
 
 bool location_is_readable(const Flotilla__Remote__Location *l, const struct location_access *access,
-                          char *message, size_t message_size)
+                          struct error *error)
 {
     if (l->url[0] == '\0')
         return true;
     if (strcmp(l->url, access->url) != 0) {
-        snprintf(message, message_size, "the remote records are in %.120s, but the setting archive is %.120s",
-                 l->url, access->url[0] != '\0' ? access->url : "missing");
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the remote records are in %.120s, but the setting archive is %.120s", l->url,
+                  access->url[0] != '\0' ? access->url : "missing");
         return false;
     }
     for (size_t i = 0; i < l->n_key_ids; i++) {
         if (!has_id(access->keys.items, access->keys.count, l->key_ids[i])) {
-            explain_missing_key(l->key_ids[i], access, message, message_size);
+            explain_missing_key(l->key_ids[i], access, error);
             return false;
         }
     }
@@ -87,7 +90,7 @@ bool location_is_readable(const Flotilla__Remote__Location *l, const struct loca
 
 bool location_is_writable(const Flotilla__Remote__Location *l, const struct location_access *access)
 {
-    return l->url[0] != '\0' && location_is_readable(l, access, NULL, 0) &&
+    return l->url[0] != '\0' && location_is_readable(l, access, NULL) &&
            location_has_key(l, access->keys.items[0]);
 }
 
@@ -151,7 +154,9 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
     format_path(path, data_dir, FILE_NAME);
     if (l->url[0] == '\0') {
         status = env_remove(env, path);
-        return status == ERR_NOT_FOUND ? 0 : status == 0 ? env_dir_sync(env, data_dir) : status;
+        if (status == ERR_NOT_FOUND)
+            return 0;
+        return status == 0 ? env_dir_sync(env, data_dir) : status;
     }
     bytes_init(&lines);
     snprintf(line, sizeof line, "url=%.*s\n", CONFIG_PATH_SIZE, l->url);
@@ -169,7 +174,7 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
 }
 
 bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
-                               char *message, size_t message_size)
+                               struct error *error)
 {
     char path[FORMAT_PATH_MAX], *text, *position;
     uint32_t ids[KEYS_MAX];
@@ -184,28 +189,28 @@ bool location_file_is_readable(struct env *env, const char *data_dir, const stru
         else if (l.n_key_ids < KEYS_MAX && sscanf(line, "key=%" SCNx32, &ids[l.n_key_ids]) == 1)
             l.n_key_ids++;
     }
-    bool is_readable = location_is_readable(&l, access, message, message_size);
+    bool is_readable = location_is_readable(&l, access, error);
     free(text);
     return is_readable;
 }
 
 int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
-                        char *message, size_t message_size)
+                        struct error *error)
 {
-    char cause[BUCKET_MESSAGE_SIZE];
-    if (location_file_is_readable(env, data_dir, access, cause, sizeof cause))
+
+    if (location_file_is_readable(env, data_dir, access, error))
         return 0;
-    location_add_remedy(cause, data_dir, message, message_size);
+    location_add_remedy(data_dir, error);
     return ERR_INVALID_CONFIG;
 }
 
-void location_add_remedy(const char *cause, const char *data_dir, char *message, size_t message_size)
+void location_add_remedy(const char *data_dir, struct error *error)
 {
     char path[FORMAT_PATH_MAX];
     format_path(path, data_dir, FILE_NAME);
-    snprintf(message, message_size,
-             "%s. They have no other copy, so restore the setting. To change it, first delete the "
-             "topics with remote storage, or turn it off; to replace a key, run `flotilla backup "
-             "restart`. If that was done while this node was down, delete %s",
-             cause, path);
+    error_append(error,
+                 ". They have no other copy, so restore the setting. To change it, first delete the "
+                 "topics with remote storage, or turn it off; to replace a key, run `flotilla backup "
+                 "restart`. If that was done while this node was down, delete %s",
+                 path);
 }

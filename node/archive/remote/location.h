@@ -28,12 +28,12 @@ struct location_access {
 /* `bucket` is that of `config`, or NULL. */
 struct location_access location_access_of(const struct archive_config *config, const struct bucket *bucket);
 
-/* Returns true if the node can read all objects at the Location's URL. Otherwise `message` names the setting
+/* Returns true if the node can read all objects at the Location's URL. Otherwise `error` names the setting
  * that is wrong. */
 bool location_is_readable(const Flotilla__Remote__Location *l, const struct location_access *access,
-                          char *message, size_t message_size);
-/* Writes why the node cannot run, given a message of location_is_readable. */
-void location_add_remedy(const char *cause, const char *data_dir, char *message, size_t message_size);
+                          struct error *error);
+/* Adds to an error of location_is_readable why the node cannot run, and what to do. */
+void location_add_remedy(const char *data_dir, struct error *error);
 /* Returns true if the Location also covers the objects that the node would write. */
 bool location_is_writable(const Flotilla__Remote__Location *l, const struct location_access *access);
 /* Returns the packed Location that is like `l`, but writable for a node that can read `l`. `restarted_ms` is
@@ -55,9 +55,9 @@ int location_file_write(struct env *env, const char *data_dir, const Flotilla__R
 /* Applies location_is_readable to the copy. A corrupt copy counts as none, because the metadata has the
  * original. */
 bool location_file_is_readable(struct env *env, const char *data_dir, const struct location_access *access,
-                               char *message, size_t message_size);
-/* Works likewise, but returns 0 or ERR_INVALID_CONFIG, and adds the remedy to the message. */
+                               struct error *error);
+/* Makes the same check, but returns 0 or ERR_INVALID_CONFIG, and adds the remedy to the error. */
 int location_file_check(struct env *env, const char *data_dir, const struct location_access *access,
-                        char *message, size_t message_size);
+                        struct error *error);
 
 #endif

@@ -111,16 +111,16 @@ static void finish(struct remote_sweep *s)
     s->options.done(s->options.data);
 }
 
-static void warn(struct remote_sweep *s, const char *message)
+static void warn(struct remote_sweep *s, const struct error *error)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
+    char quoted[ERROR_MESSAGE_SIZE];
     LOG(s->options.logger, LOG_WARN, "cannot delete expired remote objects", "reason=%s",
-        logger_quote(quoted, sizeof quoted, message));
+        logger_quote(quoted, sizeof quoted, error->message));
 }
 
-static void give_up(struct remote_sweep *s, const char *message)
+static void give_up(struct remote_sweep *s, const struct error *error)
 {
-    warn(s, message);
+    warn(s, error);
     finish(s);
 }
 
@@ -154,7 +154,7 @@ static void on_deleted(struct bucket_req *req, int status)
     struct remote_sweep *s = req->data;
     s->deleted_count += status == 0;
     if (status != 0)
-        give_up(s, req->message);
+        give_up(s, &req->error);
     else
         delete_next(s);
 }
@@ -178,7 +178,7 @@ static void on_walked(struct remote_walk *w, int status)
 {
     struct remote_sweep *s = w->data;
     if (status != 0) {
-        warn(s, w->message);
+        warn(s, &w->error);
         remote_walk_close(w);
         drop_candidates(s); /* The page may list any of them. */
     } else if (w->is_done) {
@@ -264,7 +264,7 @@ static void on_boundary(struct history_req *req, int status)
     struct remote_sweep *s = req->data;
     struct witness *boundary = &s->witnesses[BOUNDARY], *newest = &s->witnesses[NEWEST];
     if (status != 0) {
-        give_up(s, req->message);
+        give_up(s, &req->error);
         return;
     }
     witness_init(boundary, &s->catalog);
@@ -282,7 +282,7 @@ static void on_listed(struct bucket_req *req, int status)
 {
     struct remote_sweep *s = req->data;
     if (status != 0) {
-        give_up(s, req->message);
+        give_up(s, &req->error);
         return;
     }
     s->names = memory_realloc(s->names, (req->name_count + 1) * sizeof *s->names);

@@ -42,8 +42,7 @@ struct restore_change {
     bool has_searched;
     uint64_t failed_id, failed_step; /* For changes_fail. */
     unsigned bad_cuts;
-    int bad_status; /* This field and the next describe the first object that could not be read. */
-    char bad_message[BUCKET_MESSAGE_SIZE + 100];
+    struct error damage; /* Describes the first object that could not be read. */
 };
 
 static void plan(struct env_timer *timer);
@@ -89,37 +88,48 @@ static void destroy(struct restore_change *c)
         free(c);
 }
 
-__attribute__((format(printf, 3, 4))) static void finish(struct restore_change *c, int status,
-                                                         const char *format, ...)
+/* `error` is NULL after a success. */
+static void end_change(struct restore_change *c, const struct error *error)
 {
     struct restore_req *req = c->req;
-    va_list arguments;
-    va_start(arguments, format);
-    if (req != NULL)
-        async_vexplain(&req->async, format, arguments);
-    else if (c->asked.action == STANDBY_START)
-        vsnprintf(c->restore->start_failure, RESTORE_MESSAGE_SIZE, format, arguments);
-    va_end(arguments);
-
-    if (req != NULL) {
-        req->change = NULL;
-    } else if (status != 0) {
-        c->restore->next_change_ms = env_now_ms(c->restore->options.env) + RETRY_MS;
+    int status = error != NULL ? error->code : 0;
+    if (req != NULL && error != NULL)
+        async_explain_with(&req->async, error);
+    if (req == NULL && c->asked.action == STANDBY_START) {
+        error_clear(&c->restore->start_failure);
+        if (error != NULL)
+            error_copy(&c->restore->start_failure, error);
     }
+
+    if (req != NULL)
+        req->change = NULL;
+    else if (status != 0)
+        c->restore->next_change_ms = env_now_ms(c->restore->options.env) + RETRY_MS;
+
     destroy(c);
     if (req != NULL)
         async_complete_soon(&req->async, status);
 }
 
+ERROR_FORMAT(3) static void fail(struct restore_change *c, int status, const char *format, ...)
+{
+    struct error error;
+    va_list arguments;
+    va_start(arguments, format);
+    error_vset(&error, status, format, arguments);
+    va_end(arguments);
+    end_change(c, &error);
+}
+
 static void succeed(struct restore_change *c)
 {
-    finish(c, 0, "%s", "");
+    end_change(c, NULL);
 }
 
 static void plan_again(struct restore_change *c, int status, const char *message)
 {
     if (c->req == NULL || ++c->attempts == ATTEMPTS_MAX)
-        finish(c, status, "%s", message);
+        fail(c, status, "%s", message);
     else
         env_timer_start(c->restore->options.env, &c->timer, RETRY_MS * NS_PER_MS, plan);
 }
@@ -134,8 +144,10 @@ static void on_stored(struct cluster_op *op)
         plan_again(c, op->status, "the cluster's metadata keeps changing; try again");
     else if (op->status == 0 && c->asked.action == ACCEPT_WRITES)
         plan(&c->timer);
+    else if (op->status == 0)
+        succeed(c);
     else
-        finish(c, op->status, "%s", op->status != 0 ? op->error->message : "");
+        fail(c, op->status, "%s", error_describe(op->error));
 }
 
 #define TO(phase) SM_BIT(RESTORE_##phase)
@@ -224,41 +236,37 @@ static bool skip_bad_cut(struct restore_change *c, int status,
 {
     if (status != ERR_CORRUPT && status != ERR_WRONG_KEY)
         return false;
-    if (c->bad_status == 0) {
-        c->bad_status = status;
-        snprintf(c->bad_message, sizeof c->bad_message, "%s", c->history.message);
-    }
+    if (c->damage.code == 0)
+        error_copy(&c->damage, &c->history.error);
     if (c->history.bad_cut <= 1 || ++c->bad_cuts > BAD_CUTS_MAX)
         return false;
     search(c, c->history.bad_cut, cb);
     return true;
 }
 
-/* `status` is that of the search before the bad object. Whether that restore point's objects are intact is
- * unknown.
- */
-static const char *explain_damage(const struct restore_change *c, int status, char out[RESTORE_MESSAGE_SIZE])
+/* Adds the way out to `damage`. `status` is that of the search before the bad object. Whether that restore
+ * point's objects are intact is unknown. */
+static void advise_on_damage(struct restore_change *c, int status)
 {
     char time[TIME_SIZE];
     if (status == 0)
-        snprintf(out, RESTORE_MESSAGE_SIZE,
-                 "%s. The newest earlier restore point, which does not need this object, is %s: restore it "
-                 "with --at",
-                 c->bad_message, format_time(time, c->history.found->timeline, c->history.found->time_ms));
+        error_append(&c->damage,
+                     ". The newest earlier restore point, which does not need this object, is %s: restore it "
+                     "with --at",
+                     format_time(time, c->history.found->timeline, c->history.found->time_ms));
+    else if (status == ERR_NOT_FOUND)
+        error_append(&c->damage, ". The archive has no restore point from before this object");
     else
-        snprintf(out, RESTORE_MESSAGE_SIZE, "%s. %s", c->bad_message,
-                 status == ERR_NOT_FOUND ? "The archive has no restore point from before this object"
-                                         : "No readable restore point was found before this object");
-    return out;
+        error_append(&c->damage, ". No readable restore point was found before this object");
 }
 
 /* Returns false after failing the request. */
 static bool check_level(struct restore_change *c, uint32_t archive_level)
 {
-    char message[RESTORE_MESSAGE_SIZE];
-    if (restore_supports_level(c->restore, archive_level, message))
+    struct error error;
+    if (restore_supports_level(c->restore, archive_level, &error))
         return true;
-    finish(c, ERR_UNSUPPORTED_VERSION, "%s", message);
+    end_change(c, &error);
     return false;
 }
 
@@ -270,52 +278,56 @@ static int64_t asked_time_ms(const struct restore_change *c)
 static void on_searched(struct history_req *req, int status)
 {
     struct restore_change *c = req->data;
-    char message[RESTORE_MESSAGE_SIZE];
     if (!check_level(c, restore_archive_level(req)) || skip_bad_cut(c, status, on_searched))
         return;
     /* A cut after the requested time does not matter. A standby waits for damaged cuts to be replaced. */
-    bool is_usable = status == 0 && (c->bad_status == 0 || req->newest->time_ms >= asked_time_ms(c) ||
+    bool is_usable = status == 0 && (c->damage.code == 0 || req->newest->time_ms >= asked_time_ms(c) ||
                                      c->asked.action == STANDBY_START);
     if (is_usable) {
         c->has_searched = true;
         plan(&c->timer);
-    } else if (c->bad_status != 0) {
-        finish(c, c->bad_status, "%s", explain_damage(c, status, message));
+    } else if (c->damage.code != 0) {
+        advise_on_damage(c, status);
+        end_change(c, &c->damage);
     } else {
         /* A client would take the bucket's errors for those of its own connection or rights. */
-        finish(c, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status, "%s",
-               req->message);
+        fail(c, status == ERR_UNREACHABLE || status == ERR_PERMISSION ? ERR_IO : status, "%s",
+             req->error.message);
     }
 }
 
 static void begin_search(struct restore_change *c, uint64_t below_cut,
                          void (*cb)(struct history_req *req, int status))
 {
-    char message[BUCKET_MESSAGE_SIZE];
-    int status = restore_open_bucket(c->restore, c->url, &c->bucket, message, sizeof message);
-    if (status != 0)
-        finish(c, status, "%s", message);
+    struct error error;
+    if (restore_open_bucket(c->restore, c->url, &c->bucket, &error) != 0)
+        end_change(c, &error);
     else
         search(c, below_cut, cb);
 }
 
 /* ---- choosing between a restore point and a later, stale cut ---- */
 
-const char *changes_explain_choice(const Flotilla__Archive__Header *h, char out[RESTORE_MESSAGE_SIZE])
+static const char *describe_restore_point(const Flotilla__Archive__Header *h)
+{
+    if (h->restore_point == 0)
+        return "no restore point, but only";
+    if (h->stale->doubts_restore_point)
+        return "a restore point that may be damaged, and after it";
+    return "a restore point, and after it";
+}
+
+int changes_explain_choice(const Flotilla__Archive__Header *h, struct error *error)
 {
     const Flotilla__Archive__Staleness *later = h->stale;
     char time[TIME_SIZE];
-    snprintf(out, RESTORE_MESSAGE_SIZE,
-             "the archive has %s a state of %s, in which %" PRIu32
-             " partition(s), such as %.100s, are older than the rest%s; take it with --allow-stale%s",
-             h->restore_point == 0         ? "no restore point, but only"
-             : later->doubts_restore_point ? "a restore point that may be damaged, and after it"
-                                           : "a restore point, and after it",
-             format_time(time, h->timeline, later->time_ms), later->count,
-             later->n_partitions > 0 ? later->partitions[0]->name : "?",
-             h->n_regressed_group_ids > 0 ? ", or empty" : "",
-             h->restore_point != 0 ? ", or give it up with --discard-later" : "");
-    return out;
+    return error_set(error, ERR_CONFLICT,
+                     "the archive has %s a state of %s, in which %" PRIu32
+                     " partition(s), such as %.100s, are older than the rest%s; take it with --allow-stale%s",
+                     describe_restore_point(h), format_time(time, h->timeline, later->time_ms), later->count,
+                     later->n_partitions > 0 ? later->partitions[0]->name : "?",
+                     h->n_regressed_group_ids > 0 ? ", or empty" : "",
+                     h->restore_point != 0 ? ", or give it up with --discard-later" : "");
 }
 
 /* Returns true if the change may use the cut that it has found. Otherwise it ends the request. */
@@ -323,7 +335,7 @@ static bool check_choice(struct restore_change *c)
 {
     const Flotilla__Archive__Header *h = c->history.found;
     struct restore_preview *preview = c->asked.preview;
-    char message[RESTORE_MESSAGE_SIZE];
+    struct error error;
     if (preview != NULL) {
         preview->is_known = true;
         preview->restore_point_ms = h->restore_point >= c->history.oldest_cut ? h->restore_point_ms : 0;
@@ -333,7 +345,8 @@ static bool check_choice(struct restore_change *c)
         staleness_show(&preview->later, h->stale, h->timeline);
         succeed(c);
     } else if (h->stale != NULL && !c->asked.allows_stale) {
-        finish(c, ERR_CONFLICT, "%s", changes_explain_choice(h, message));
+        changes_explain_choice(h, &error);
+        end_change(c, &error);
     } else {
         return true;
     }
@@ -349,11 +362,11 @@ static bool check_nodes(struct restore_change *c)
     struct cluster *cluster = c->restore->options.cluster;
     for (unsigned i = 0; i < cluster_peer_count(cluster); i++) {
         uint32_t id = cluster_peer_at(cluster, i).id;
-        char message[100];
+        struct error error;
         if (metadata_node(m, id) == NULL || !cluster_node_alive(cluster, id)) {
-            snprintf(message, sizeof message, "node %" PRIu32 " is down: start all nodes first",
-                     host_of_node(id));
-            plan_again(c, ERR_CONFLICT, message);
+            error_set(&error, ERR_CONFLICT, "node %" PRIu32 " is down: start all nodes first",
+                      host_of_node(id));
+            plan_again(c, error.code, error.message);
             return false;
         }
     }
@@ -366,13 +379,12 @@ static bool check_host(struct restore_change *c)
     const struct metadata *m = restore_metadata(c->restore);
     if (metadata_has_contents(m)) {
         struct cluster_contents contents = metadata_contents(m);
-        finish(
-            c, ERR_IN_USE,
-            "this cluster is not empty: it has %zu topic(s), %zu queue(s), and %zu exchange(s), binding(s), "
-            "schema(s) or group(s). Start a new cluster%s",
-            contents.topics, contents.queues, contents.others,
-            c->asked.action == RESTORE_START ? ", or restore one topic or queue with --topic or --queue"
-                                             : "");
+        fail(c, ERR_IN_USE,
+             "this cluster is not empty: it has %zu topic(s), %zu queue(s), and %zu exchange(s), binding(s), "
+             "schema(s) or group(s). Start a new cluster%s",
+             contents.topics, contents.queues, contents.others,
+             c->asked.action == RESTORE_START ? ", or restore one topic or queue with --topic or --queue"
+                                              : "");
         return false;
     }
     return check_nodes(c);
@@ -468,16 +480,15 @@ static void reject_for_job(struct restore_change *c, const cluster_job *job)
 {
     char time[TIME_SIZE];
     if (job->is_standby)
-        finish(
-            c, ERR_CONFLICT,
-            "this cluster is a standby of %.300s: run `flotilla standby promote`, or end it with `flotilla "
-            "restore cancel`",
-            job->url);
+        fail(c, ERR_CONFLICT,
+             "this cluster is a standby of %.300s: run `flotilla standby promote`, or end it with `flotilla "
+             "restore cancel`",
+             job->url);
     else
-        finish(c, ERR_CONFLICT,
-               "this cluster is restoring the point %s of %.300s: follow it with `flotilla restore status "
-               "--wait`, or end it with `flotilla restore cancel`",
-               format_time(time, job->timeline, job->restore_point_ms), job->url);
+        fail(c, ERR_CONFLICT,
+             "this cluster is restoring the point %s of %.300s: follow it with `flotilla restore status "
+             "--wait`, or end it with `flotilla restore cancel`",
+             format_time(time, job->timeline, job->restore_point_ms), job->url);
 }
 
 static void plan_start(struct restore_change *c)
@@ -485,7 +496,7 @@ static void plan_start(struct restore_change *c)
     const cluster_job *active = restore_active_job(c->restore);
     bool is_standby = c->asked.action == STANDBY_START;
     if (c->url[0] == '\0') {
-        finish(c, ERR_INVALID_ARGUMENT, "give the archive's URL, because this node has no setting `archive`");
+        fail(c, ERR_INVALID_ARGUMENT, "give the archive's URL, because this node has no setting `archive`");
     } else if (repeats(c, restore_job(c->restore)->cluster)) {
         succeed(c);
     } else if (active != NULL && !may_replace(c, active) &&
@@ -496,11 +507,10 @@ static void plan_start(struct restore_change *c)
     } else if (!c->has_searched) {
         begin_search(c, 0, on_searched);
     } else if (is_standby && c->history.found->owner == current_meta(c)->owner) {
-        finish(
-            c, ERR_CONFLICT,
-            "%.300s holds this cluster's own backup: check the URL, and that the primary's backup had begun "
-            "before this cluster started",
-            c->url);
+        fail(c, ERR_CONFLICT,
+             "%.300s holds this cluster's own backup: check the URL, and that the primary's backup had begun "
+             "before this cluster started",
+             c->url);
     } else if (is_standby || check_choice(c)) {
         store_start(c, active);
     }
@@ -512,14 +522,13 @@ static void plan_cancel(struct restore_change *c)
 {
     const cluster_job *job = restore_job(c->restore)->cluster;
     if (job_phase(job) == RESTORE_SWITCHING || (job_phase(job) == RESTORE_DONE && current_meta(c)->is_paused))
-        finish(c, ERR_CONFLICT, "the restored data has replaced this cluster's, which cannot be undone");
+        fail(c, ERR_CONFLICT, "the restored data has replaced this cluster's, which cannot be undone");
     else if (restore_active_job(c->restore) == NULL)
         succeed(c);
     else if (job->is_standby && job_phase(job) == RESTORE_FILLING)
-        finish(
-            c, ERR_CONFLICT,
-            "the promotion has already superseded the old primary, so canceling it would leave no primary; "
-            "follow it with `flotilla standby status`");
+        fail(c, ERR_CONFLICT,
+             "the promotion has already superseded the old primary, so canceling it would leave no primary; "
+             "follow it with `flotilla standby status`");
     else
         store_role(c, ROLE_PRIMARY);
 }
@@ -559,8 +568,8 @@ static void plan_promotion(struct restore_change *c)
 {
     const cluster_job *job = restore_job(c->restore)->cluster;
     if (job == NULL || !job->is_standby || current_meta(c)->role == ROLE_SUPERSEDED) {
-        finish(c, ERR_CONFLICT,
-               "this cluster is not a standby; `flotilla standby start` turns an empty cluster into one");
+        fail(c, ERR_CONFLICT,
+             "this cluster is not a standby; `flotilla standby start` turns an empty cluster into one");
         return;
     }
     /* A repeated request keeps the choice of the running promotion, unless it makes another. */
@@ -611,13 +620,13 @@ static void plan_demotion(struct restore_change *c)
     if (role == wanted || (!demotes && role == ROLE_PRIMARY))
         succeed(c);
     else if (role == ROLE_SUPERSEDED)
-        finish(c, ERR_CONFLICT,
-               "a standby has taken this cluster's place; see docs/how-to/standby.md for how to fail back");
+        fail(c, ERR_CONFLICT,
+             "a standby has taken this cluster's place; see docs/how-to/standby.md for how to fail back");
     else if (role == ROLE_STANDBY || role == ROLE_RESTORING)
-        finish(c, ERR_CONFLICT, "this cluster is not the primary; run the command on the primary");
+        fail(c, ERR_CONFLICT, "this cluster is not the primary; run the command on the primary");
     else if (demotes && !has_archive)
-        finish(c, ERR_INVALID_CONFIG,
-               "no standby can follow this cluster, because it has no setting `archive`");
+        fail(c, ERR_INVALID_CONFIG,
+             "no standby can follow this cluster, because it has no setting `archive`");
     else if (demotes && backup_is_behind(c->restore->options.backup))
         plan_again(c, ERR_CONFLICT,
                    "the backup is behind, so a switchover could not complete; see `flotilla backup status`");
@@ -631,7 +640,7 @@ static void plan_acceptance(struct restore_change *c)
     enum cluster_role role = cluster_role(o->cluster);
     struct archive_meta wanted = *current_meta(c);
     if (role != ROLE_PRIMARY && role != ROLE_WAITING && role != ROLE_UNASSIGNED) {
-        finish(c, ERR_CONFLICT, "%s", role_rejection(role));
+        fail(c, ERR_CONFLICT, "%s", role_rejection(role));
     } else if (cluster_is_checking_role(o->cluster)) {
         plan_again(c, ERR_LEADER_NOT_AVAILABLE, "this node is still reading its archive; try again");
     } else if (role == ROLE_UNASSIGNED && !wanted.is_assigned) {
@@ -654,9 +663,9 @@ static void plan(struct env_timer *timer)
     struct restore_change *c = container_of(timer, struct restore_change, timer);
     struct cluster *cluster = c->restore->options.cluster;
     if (c->asked.allows_stale && c->asked.discards_later)
-        finish(c, ERR_INVALID_ARGUMENT, "--allow-stale and --discard-later exclude each other; choose one");
+        fail(c, ERR_INVALID_ARGUMENT, "--allow-stale and --discard-later exclude each other; choose one");
     else if (c->asked.accepts_loss && !c->asked.skips_damaged)
-        finish(c, ERR_INVALID_ARGUMENT, "--accept-data-loss needs --skip-damaged");
+        fail(c, ERR_INVALID_ARGUMENT, "--accept-data-loss needs --skip-damaged");
     else if (!cluster_metadata_loaded(cluster) || !cluster_metadata_current(cluster))
         plan_again(c, ERR_LEADER_NOT_AVAILABLE, "this node is not in contact with a controller");
     else
@@ -665,7 +674,7 @@ static void plan(struct env_timer *timer)
 
 static void reject_url(struct env_timer *timer)
 {
-    finish(container_of(timer, struct restore_change, timer), ERR_INVALID_ARGUMENT, "the URL is too long");
+    fail(container_of(timer, struct restore_change, timer), ERR_INVALID_ARGUMENT, "the URL is too long");
 }
 
 ASYNC_DEFINE_DELIVER(deliver, struct restore_req)
@@ -673,7 +682,7 @@ ASYNC_DEFINE_DELIVER(deliver, struct restore_req)
 static void cancel(struct async *a)
 {
     struct restore_req *req = container_of(a, struct restore_req, async);
-    finish(req->change, ERR_CANCELED, "%s", "");
+    fail(req->change, ERR_CANCELED, "%s", "");
 }
 
 static const struct async_type restore_type = {.deliver = deliver, .cancel = cancel};
@@ -719,10 +728,17 @@ void changes_advance(struct restore *r, const cluster_job *next)
         store_step(create(r), *next, next->sealed_version);
 }
 
+static char *limit_text(char out[RESTORE_TEXT_SIZE], const char *text)
+{
+    snprintf(out, RESTORE_TEXT_SIZE, "%.*s", RESTORE_TEXT_SIZE - 1, text);
+    return out;
+}
+
 void changes_give_up(struct restore *r, cluster_job job, const char *reason)
 {
+    char failure[RESTORE_TEXT_SIZE];
     job.phase = FLOTILLA__RESTORE__PHASE__FOLLOWING;
-    job.failure = (char *)(uintptr_t)reason;
+    job.failure = limit_text(failure, reason);
     job.n_left_out = 0;
     job.allows_stale = job.ignores_claim = job.skips_damaged = job.accepts_loss = false;
     changes_advance(r, &job);
@@ -741,17 +757,19 @@ void changes_follow_branch(struct restore *r, uint64_t branch)
     store_step(create(r), next, 0);
 }
 
-static void store_failure(struct restore_change *c, const char *failure, int64_t whole_ms)
+static void store_failure(struct restore_change *c, int64_t whole_ms)
 {
     const cluster_job *job = restore_active_job(c->restore);
-    char quoted[RESTORE_MESSAGE_SIZE + 100];
+    char quoted[ERROR_MESSAGE_SIZE];
     if (job == NULL || job->id != c->failed_id || job->step != c->failed_step) {
         succeed(c);
         return;
     }
+
+    char failure[RESTORE_TEXT_SIZE];
     cluster_job next = *job;
     next.phase = FLOTILLA__RESTORE__PHASE__FAILED;
-    next.failure = (char *)(uintptr_t)failure;
+    next.failure = limit_text(failure, c->damage.message);
     next.whole_ms = whole_ms;
     LOG(c->restore->options.logger, LOG_ERROR, "the restore has stopped", "reason=%s",
         logger_quote(quoted, sizeof quoted, failure));
@@ -761,11 +779,12 @@ static void store_failure(struct restore_change *c, const char *failure, int64_t
 static void on_earlier_restore_point(struct history_req *req, int status)
 {
     struct restore_change *c = req->data;
-    char message[RESTORE_MESSAGE_SIZE];
-    if (status == ERR_UNREACHABLE)
-        finish(c, status, "%s", req->message);
-    else if (!skip_bad_cut(c, status, on_earlier_restore_point))
-        store_failure(c, explain_damage(c, status, message), status == 0 ? req->found->time_ms : 0);
+    if (status == ERR_UNREACHABLE) {
+        end_change(c, &req->error);
+    } else if (!skip_bad_cut(c, status, on_earlier_restore_point)) {
+        advise_on_damage(c, status);
+        store_failure(c, status == 0 ? req->found->time_ms : 0);
+    }
 }
 
 void changes_fail(struct restore *r, const node_report *report)
@@ -776,18 +795,18 @@ void changes_fail(struct restore *r, const node_report *report)
     c->failed_step = job->step;
     c->asked = (struct restore_req){
         .action = RESTORE_START, .at_ms = INT64_MAX, .discards_later = !job->allows_stale};
-    c->bad_status = ERR_CORRUPT;
+
     snprintf(c->url, sizeof c->url, "%s", job->url);
-    snprintf(c->bad_message, sizeof c->bad_message, "%s", report->failure);
+    error_set(&c->damage, ERR_CORRUPT, "%s", report->failure);
     if (report->bad_cut != 0)
         begin_search(c, report->bad_cut, on_earlier_restore_point);
     else
-        store_failure(c, report->failure, 0);
+        store_failure(c, 0);
 }
 
 void changes_close(struct restore *r)
 {
     while (!list_empty(&r->changes))
-        finish(LIST_ITEM(list_first(&r->changes), struct restore_change, node), ERR_SHUTTING_DOWN, "%s",
-               error_text(ERR_SHUTTING_DOWN));
+        fail(LIST_ITEM(list_first(&r->changes), struct restore_change, node), ERR_SHUTTING_DOWN, "%s",
+             error_text(ERR_SHUTTING_DOWN));
 }

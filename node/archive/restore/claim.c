@@ -15,24 +15,28 @@ bool claim_has_succeeded(const cluster_job *job, const Flotilla__Archive__Header
     return newest->owner == job->owner && newest->is_promotion;
 }
 
-const char *claim_objection(const cluster_job *job, const struct history_req *history,
-                            char out[RESTORE_MESSAGE_SIZE])
+int claim_check(const cluster_job *job, const struct history_req *history, struct error *error)
 {
     const Flotilla__Archive__Header *newest = history->newest;
     if (claim_has_succeeded(job, newest))
-        return NULL;
+        return 0;
     if (newest->owner != job->former_owner)
-        return "another standby has been promoted, and this one now follows it";
+        return error_set(error, ERR_CONFLICT,
+                         "another standby has been promoted, and this one now follows it");
     if (history_is_contested(history) && !job->ignores_claim)
-        return "two clusters claim the archive, so this state may be that of a copy, and lack all that "
-               "production has acknowledged since. End the conflict with `flotilla backup take-over` and "
-               "`flotilla backup release` on production, or promote with --ignore-claim";
+        return error_set(
+            error, ERR_CONFLICT,
+            "two clusters claim the archive, so this state may be that of a copy, and lack all that "
+            "production has acknowledged since. End the conflict with `flotilla backup take-over` and "
+            "`flotilla backup release` on production, or promote with --ignore-claim");
     if (job->is_planned && !newest->is_final)
-        return "the primary is not demoted, so a promotion could lose messages; run `flotilla standby "
-               "demote` on the primary";
+        return error_set(
+            error, ERR_CONFLICT,
+            "the primary is not demoted, so a promotion could lose messages; run `flotilla standby "
+            "demote` on the primary");
     if (newest->stale != NULL && !job->allows_stale && !job->discards_later)
-        return changes_explain_choice(newest, out);
-    return NULL;
+        return changes_explain_choice(newest, error);
+    return 0;
 }
 
 /* An unreadable cut only means that the promotion cannot be reported as free of loss. */
@@ -40,7 +44,7 @@ static void on_previous_cut(struct history_req *req, int status)
 {
     struct claim *c = req->data;
     if (status != 0 && status != ERR_CORRUPT && status != ERR_WRONG_KEY) {
-        c->cb(c, status, req->message);
+        c->cb(c, &req->error);
         return;
     }
     cluster_job next = *c->job;
@@ -58,7 +62,7 @@ static void on_previous_cut(struct history_req *req, int status)
     LOG(c->restore->options.logger, LOG_INFO, "this standby has taken over the archive",
         "cut=%" PRIu64 " is_final=%d", next.cut, next.is_final);
     changes_advance(c->restore, &next);
-    c->cb(c, 0, "");
+    c->cb(c, NULL);
 }
 
 /* After ERR_EXISTS, the next attempt sees whether the primary, another standby or an earlier attempt has won.
@@ -66,7 +70,7 @@ static void on_previous_cut(struct history_req *req, int status)
 static void on_created(struct bucket_req *req, int status)
 {
     struct claim *c = req->data;
-    c->cb(c, status == ERR_EXISTS ? 0 : status, req->message);
+    c->cb(c, status == 0 || status == ERR_EXISTS ? NULL : &req->error);
 }
 
 static void on_sections_written(struct section_writer *w, int status, struct slice content)
@@ -74,7 +78,7 @@ static void on_sections_written(struct section_writer *w, int status, struct sli
     struct claim *c = container_of(w, struct claim, writer);
     char name[BUCKET_NAME_SIZE];
     if (status != 0)
-        c->cb(c, status, w->request.message);
+        c->cb(c, &w->request.error);
     else
         bucket_create(c->bucket, &c->request, archive_cut_name(w->header->number, name), content, on_created);
 }
@@ -106,7 +110,7 @@ static void on_probed(struct bucket_req *req, int status)
     struct claim *c = req->data;
     uint64_t id;
     if (status != 0) {
-        c->cb(c, status, req->message);
+        c->cb(c, &req->error);
         return;
     }
     env_random_bytes(c->restore->options.env, &id, sizeof id);

@@ -62,9 +62,8 @@ static void reset(struct enrollment *e, uint64_t job_id)
 
 static void poll_bucket(struct enrollment *e, const char *url)
 {
-    char message[BUCKET_MESSAGE_SIZE]; /* The follower reports the same failure. */
-    int status =
-        e->bucket != NULL ? 0 : restore_open_bucket(e->restore, url, &e->bucket, message, sizeof message);
+    /* The follower reports the same failure. */
+    int status = e->bucket != NULL ? 0 : restore_open_bucket(e->restore, url, &e->bucket, NULL);
     e->next_ms = UINT64_MAX;
     if (status != 0)
         poll_later(&e->request, status);
@@ -107,9 +106,9 @@ void enrollment_describe(const struct enrollment *e, struct restore_status *s)
     else
         s->registration = REGISTRATION_PENDING;
 
-    if (should_start(e) && e->restore->start_failure[0] != '\0')
+    if (should_start(e) && e->restore->start_failure.code != 0)
         snprintf(s->obstacle, sizeof s->obstacle, "the standby cannot start yet: %.700s",
-                 e->restore->start_failure);
+                 e->restore->start_failure.message);
 }
 
 struct enrollment *enrollment_create(struct restore *r)

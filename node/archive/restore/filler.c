@@ -67,7 +67,6 @@ struct filler {
     filler_cb cb;                                          /* NULL between operations. */
     void *data;
     struct fill_result result;
-    char message[BUCKET_MESSAGE_SIZE];
     struct fill_progress progress;
 
     void (*step)(struct filler *f);
@@ -110,31 +109,33 @@ static void stop_reading(struct filler *f)
     wake(f);
 }
 
-static void fail(struct filler *f, int status, uint64_t bad_cut, const char *message)
+/* Keeps only the first failure. */
+static void fail(struct filler *f, uint64_t bad_cut, const struct error *error)
 {
-    if (f->result.status == 0) {
-        snprintf(f->message, sizeof f->message, "%s", message);
-        f->result = (struct fill_result){status, bad_cut, f->message};
+    if (f->result.error.code == 0) {
+        error_copy(&f->result.error, error);
+        f->result.bad_cut = bad_cut;
     }
     stop_reading(f);
 }
 
 static void fail_disk(struct filler *f, int status)
 {
-    char message[BUCKET_MESSAGE_SIZE];
-    snprintf(message, sizeof message, "node %" PRIu32 " cannot write to %.200s: %s",
-             host_of_node(f->options.node_id), f->directory,
-             status == ERR_NO_SPACE ? "the disk is full; free some space, or use larger disks or more nodes"
-                                    : error_text(status));
-    fail(f, status, 0, message);
+    struct error error;
+    error_set(&error, status, "node %" PRIu32 " cannot write to %.200s: %s", host_of_node(f->options.node_id),
+              f->directory,
+              status == ERR_NO_SPACE ? "the disk is full; free some space, or use larger disks or more nodes"
+                                     : error_text(status));
+    fail(f, 0, &error);
 }
 
 static void fail_object(struct filler *f, const Flotilla__Archive__Extent *extent)
 {
-    char name[BUCKET_NAME_SIZE], message[BUCKET_MESSAGE_SIZE];
-    snprintf(message, sizeof message, "the entries in the object %s do not fit the cut that names them",
-             archive_object_name(extent, name));
-    fail(f, ERR_CORRUPT, extent->object_cut, message);
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
+    error_set(&error, ERR_CORRUPT, "the entries in the object %s do not fit the cut that names them",
+              archive_object_name(extent, name));
+    fail(f, extent->object_cut, &error);
 }
 
 /* ---- the local logs ---- */
@@ -397,10 +398,10 @@ static void on_damaged(const struct reader_source *source)
     container_of(source->data, struct local_log, restored)->is_skipped = true;
 }
 
-static void on_read(void *f, int status, const Flotilla__Archive__Extent *object, const char *message)
+static void on_read(void *f, const Flotilla__Archive__Extent *object, const struct error *error)
 {
-    if (status != 0)
-        fail(f, status, fetch_status_is_damage(status) ? object->object_cut : 0, message);
+    if (error != NULL)
+        fail(f, fetch_status_is_damage(error->code) ? object->object_cut : 0, error);
     else
         stop_reading(f);
 }
@@ -443,9 +444,8 @@ static void step_finish(struct filler *f)
         l->was_erased = l->is_unfit = false;
     }
     /* The callback may start the next operation. */
-    char message[BUCKET_MESSAGE_SIZE];
-    memcpy(message, f->message, sizeof message);
-    cb(f->data, &(struct fill_result){f->result.status, f->result.bad_cut, message});
+    const struct fill_result result = f->result;
+    cb(f->data, &result);
 }
 
 static void step_seal(struct filler *f)
@@ -574,12 +574,12 @@ static void step_permit(struct filler *f)
         if (!l->is_unfit || l->must_erase || f->may_erase == NULL ||
             (l->restored.log != NULL && !log_has_records(l->restored.log)))
             continue;
-        if (f->result.status == 0 && !f->may_erase(f->data, l->id))
-            fail(f, ERR_IN_USE, 0, "");
+        if (f->result.error.code == 0 && !f->may_erase(f->data, l->id))
+            fail(f, 0, &(struct error){.code = ERR_IN_USE});
         else if (is_downloaded(l))
             sources[count++] = (struct reader_source){l->restored.target.group, true, 0, &l->restored};
     }
-    if (f->result.status == 0 && count > 0)
+    if (f->result.error.code == 0 && count > 0)
         start_reading(f, sources, count, &callbacks);
     free(sources);
     f->step = step_close;
@@ -632,11 +632,11 @@ static void advance(struct env_task *task)
         advance_closing(f);
     } else if (f->cb == NULL || f->pending > 0 || f->reader != NULL) {
         return;
-    } else if (f->result.status == 0 && journal_durable(f->options.journal) < f->sequence) {
+    } else if (f->result.error.code == 0 && journal_durable(f->options.journal) < f->sequence) {
         journal_wait(f->options.journal, &f->journal_wait, f->sequence, on_journal_durable);
     } else {
         wake(f);
-        (f->result.status == 0 ? f->step : step_finish)(f);
+        (f->result.error.code == 0 ? f->step : step_finish)(f);
     }
 }
 
@@ -668,20 +668,20 @@ static void begin(struct filler *f, enum operation operation, const struct fill_
     f->cb = cb;
     f->data = data;
     f->result = (struct fill_result){0};
-    f->message[0] = '\0';
+
     f->step = step_list;
     f->skips_damage = false;
     f->may_erase = NULL;
     LIST_FOR_EACH (node, &f->logs)
         log_of(node)->is_skipped = false;
     for (size_t i = 0; i < count; i++) {
-        char message[BUCKET_MESSAGE_SIZE];
+        struct error error;
         struct local_log *l = find_or_add(f, targets[i].group->id);
         l->restored.target = targets[i];
         if (operation == OPERATION_SEAL_SNAPSHOT || catalog_group_is_whole(targets[i].group))
             continue;
-        snprintf(message, sizeof message, "the cut lacks a part of Raft group %" PRIu64, l->id);
-        fail(f, ERR_CORRUPT, 0, message);
+        error_set(&error, ERR_CORRUPT, "the cut lacks a part of Raft group %" PRIu64, l->id);
+        fail(f, 0, &error);
     }
     env_timer_start(f->options.env, &f->poll_timer, DISK_POLL_MS * NS_PER_MS, on_poll);
     wake(f);

@@ -36,9 +36,8 @@ struct fill_target {
 };
 
 struct fill_result {
-    int status;       /* 0, an error of bucket.h, or one of the disk, such as ERR_NO_SPACE. */
-    uint64_t bad_cut; /* If an object caused the error, the number in its name; otherwise 0. */
-    const char *message;
+    struct error error; /* None, an error of bucket.h, or one of the disk, such as ERR_NO_SPACE. */
+    uint64_t bad_cut;   /* If an object caused the error, the number in its name; otherwise 0. */
 };
 typedef void (*filler_cb)(void *data, const struct fill_result *result);
 

@@ -99,8 +99,8 @@ struct archive_follower {
 
     node_report report;
     uint64_t damaged_groups[REPORTED_GROUPS_MAX];
-    char failure[RESTORE_MESSAGE_SIZE];
-    char refusal[RESTORE_MESSAGE_SIZE]; /* Why the current fill may not erase a log, or "". */
+    char failure[RESTORE_TEXT_SIZE]; /* The text of `report.failure`. */
+    struct error refusal;            /* Why the current fill may not erase a log. */
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -170,32 +170,40 @@ static void succeed(struct archive_follower *f, uint64_t pause_ms)
     end_pass(f, pause_ms);
 }
 
-static void retry(struct archive_follower *f, const char *message)
+static void retry(struct archive_follower *f, const struct error *error)
 {
-    char quoted[2 * BUCKET_MESSAGE_SIZE];
-    snprintf(f->failure, sizeof f->failure, "%s", message);
+    char quoted[ERROR_MESSAGE_SIZE];
+    snprintf(f->failure, sizeof f->failure, "%.*s", RESTORE_TEXT_SIZE - 1, error_describe(error));
     f->failures++;
     if ((f->failures & (f->failures - 1)) == 0)
         LOG(options(f)->logger, LOG_WARN, "cannot download the archive", "attempts=%u reason=%s", f->failures,
-            logger_quote(quoted, sizeof quoted, message));
+            logger_quote(quoted, sizeof quoted, f->failure));
     end_pass(f, backoff_delay(RETRY_MIN_MS, RETRY_MAX_MS, f->failures - 1));
 }
 
+/* Repeats the pass until another cluster or an operator has acted. */
+static void await_change(struct archive_follower *f, const char *reason)
+{
+    struct error error;
+    error_set(&error, ERR_CONFLICT, "%s", reason);
+    retry(f, &error);
+}
+
 /* A standby never stops, because a replicated bucket may receive the object later. */
-static void stop(struct archive_follower *f, uint64_t bad_cut, const char *message)
+static void stop(struct archive_follower *f, uint64_t bad_cut, const struct error *error)
 {
     f->report.is_stopped = !f->job->is_standby;
     f->report.bad_cut = bad_cut;
-    retry(f, message);
+    retry(f, error);
 }
 
 /* An object of a later version is intact, so the job waits for that version. */
-static void fail_read(struct archive_follower *f, int status, uint64_t bad_cut, const char *message)
+static void fail_read(struct archive_follower *f, uint64_t bad_cut, const struct error *error)
 {
-    if (fetch_status_is_damage(status))
-        stop(f, bad_cut, message);
+    if (fetch_status_is_damage(error->code))
+        stop(f, bad_cut, error);
     else
-        retry(f, message);
+        retry(f, error);
 }
 
 /* ---- releasing ---- */
@@ -262,7 +270,7 @@ static void change_staging(struct env_work *work)
 static void on_staging_changed(struct env_work *work)
 {
     struct archive_follower *f = container_of(work, struct archive_follower, work);
-    char message[200];
+    struct error error;
 
     if (f->work_status == 0)
         f->staging = f->wanted;
@@ -272,9 +280,9 @@ static void on_staging_changed(struct env_work *work)
     if (f->closed != NULL) {
         release(f);
     } else if (f->work_status != 0) {
-        snprintf(message, sizeof message, "cannot write to the data directory: %s%s",
-                 error_text(f->work_status), data_dir_advice(f->work_status));
-        retry(f, message);
+        error_set(&error, f->work_status, "cannot write to the data directory: %s%s",
+                  error_text(f->work_status), data_dir_advice(f->work_status));
+        retry(f, &error);
     } else if (f->staging.step == STAGING_SEALED) {
         succeed(f, 0);
     } else {
@@ -306,12 +314,12 @@ static void explain_left_out(struct archive_follower *f)
     for (size_t i = 0; i < f->job->n_left_out && size < sizeof names; i++)
         size += (size_t)snprintf(names + size, sizeof names - size, "%s%s", i > 0 ? ", " : "",
                                  fill_plan_name(f->archived, f->job->left_out[i], name));
-    snprintf(f->refusal, sizeof f->refusal,
-             "%s%zu partition(s) would lose all their records, although node %" PRIu32
-             " has some of them: %s%s. To keep those, repair or remove the nodes that cannot read the "
-             "archive, or run " OWN_STATE ". To erase them, add --accept-data-loss",
-             f->job->n_left_out >= REPORTED_GROUPS_MAX ? "at least " : "", f->job->n_left_out,
-             host_of_node(cluster_self(options(f)->cluster)), names, size < sizeof names ? "" : "...");
+    error_set(&f->refusal, ERR_IN_USE,
+              "%s%zu partition(s) would lose all their records, although node %" PRIu32
+              " has some of them: %s%s. To keep those, repair or remove the nodes that cannot read the "
+              "archive, or run " OWN_STATE ". To erase them, add --accept-data-loss",
+              f->job->n_left_out >= REPORTED_GROUPS_MAX ? "at least " : "", f->job->n_left_out,
+              host_of_node(cluster_self(options(f)->cluster)), names, size < sizeof names ? "" : "...");
 }
 
 /* Sets `refusal` if it returns false. */
@@ -322,16 +330,17 @@ static bool may_erase(void *data, uint64_t raft_group_id)
     if (!f->job->accepts_loss && job_leaves_out(f->job, raft_group_id))
         explain_left_out(f);
     else if (may_choose(f) && !f->job->ignores_claim && history_is_contested(&f->history))
-        snprintf(f->refusal, sizeof f->refusal,
-                 "two clusters claim the archive, so the standby erases nothing; it follows again after "
-                 "`flotilla backup release` on the primary");
+        error_set(&f->refusal, ERR_IN_USE,
+                  "two clusters claim the archive, so the standby erases nothing; it follows again after "
+                  "`flotilla backup release` on the primary");
     else if (may_choose(f) && !f->job->allows_stale &&
              archive_group_has_regressed(f->catalog.header, raft_group_id))
-        snprintf(f->refusal, sizeof f->refusal,
-                 "the standby keeps its state, because the newest one lacks its records of %.300s, which "
-                 "`flotilla standby promote --allow-stale` would erase; it follows again once that partition "
-                 "has a leader or is deleted",
-                 fill_plan_name(f->archived, raft_group_id, name));
+        error_set(
+            &f->refusal, ERR_IN_USE,
+            "the standby keeps its state, because the newest one lacks its records of %.300s, which "
+            "`flotilla standby promote --allow-stale` would erase; it follows again once that partition "
+            "has a leader or is deleted",
+            fill_plan_name(f->archived, raft_group_id, name));
     else
         return true;
     return false;
@@ -341,38 +350,46 @@ static bool may_erase(void *data, uint64_t raft_group_id)
 static void follow_branch(struct archive_follower *f)
 {
     if (f->catalog.header->n_regressed_group_ids > 0 && !f->job->allows_stale) {
-        retry(f, "a copy of the primary has taken the archive over; the standby keeps its state until that "
-                 "cluster has archived all partitions");
+        await_change(
+            f, "a copy of the primary has taken the archive over; the standby keeps its state until that "
+               "cluster has archived all partitions");
         return;
     }
     if (is_job_current(f))
         changes_follow_branch(f->restore, f->catalog.header->branch);
-    retry(f, "a copy of the primary has taken the archive over, so the standby downloads everything again");
+    await_change(
+        f, "a copy of the primary has taken the archive over, so the standby downloads everything again");
 }
 
 /* ---- filling and sealing ---- */
 
+/* Adds the operator's choices to the error of a damaged object. */
+static void advise_on_damage(const struct archive_follower *f, struct error *error)
+{
+    error_append(error, "; ");
+    if (f->job->is_standby && f->report.restore_point_ms != 0)
+        error_append(error, OWN_STATE " loses only the later records, and ");
+    error_append(error, "`flotilla %s --skip-damaged` leaves out the partitions that need it",
+                 f->job->is_standby ? "standby promote" : "restore");
+}
+
 /* Returns true after ending the pass. */
 static bool has_failed(struct archive_follower *f, const struct fill_result *result)
 {
-    if (result->status == 0)
+    if (result->error.code == 0)
         return false;
-    char message[sizeof f->failure];
-    snprintf(message, sizeof message,
-             "%s; %s`flotilla %s --skip-damaged` leaves out the partitions that need it", result->message,
-             f->job->is_standby && f->report.restore_point_ms != 0 ? OWN_STATE
-                 " loses only the later records, and "
-                                                                   : "",
-             f->job->is_standby ? "standby promote" : "restore");
-    if (f->refusal[0] != '\0') {
-        stop(f, 0, f->refusal);
+
+    if (f->refusal.code != 0) {
+        stop(f, 0, &f->refusal);
         f->report.is_stopped |=
             job_phase(f->job) == RESTORE_CLAIMING && may_choose(f) && !f->report.has_caught_up;
     } else if (result->bad_cut != 0) {
-        stop(f, result->bad_cut,
-             f->job->skips_damaged || result->status == ERR_WRONG_KEY ? result->message : message);
+        struct error error = result->error;
+        if (!f->job->skips_damaged && error.code != ERR_WRONG_KEY)
+            advise_on_damage(f, &error);
+        stop(f, result->bad_cut, &error);
     } else {
-        retry(f, result->message);
+        retry(f, &result->error);
     }
     return true;
 }
@@ -438,19 +455,19 @@ static void on_filled(void *data, const struct fill_result *result)
 
 static void fill(struct archive_follower *f)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error = {0};
     /* The seal must combine a version of the metadata with the job of that version. */
     if (seals(f) && !is_job_current(f)) {
         end_pass(f, 0);
         return;
     }
     f->filled_id = 0;
-    if (fill_plan_make(&f->plan, f->restore, &f->catalog, f->archived, f->job, message, sizeof message) !=
-        0) {
-        stop(f, 0, message);
+    if (fill_plan_make(&f->plan, f->restore, &f->catalog, f->archived, f->job, &error) != 0) {
+        stop(f, 0, &error);
         return;
     }
-    f->refusal[0] = '\0';
+
+    error_clear(&f->refusal);
     sm_move(&f->machine, FILLING);
     filler_fill(f->filler, f->plan.targets, f->plan.count, on_filled, f);
     if (f->job->is_standby || !f->job->accepts_loss)
@@ -464,12 +481,10 @@ static void fill(struct archive_follower *f)
 static void on_metadata_loaded(struct archived_metadata_req *req, int status)
 {
     struct archive_follower *f = req->data;
-    char message[sizeof f->failure];
     if (status != 0) {
-        snprintf(message, sizeof message, "%s%s", req->message,
-                 fetch_status_is_damage(status) ? "; it has the cluster metadata, which cannot be left out"
-                                                : "");
-        fail_read(f, status, req->bad_cut, message);
+        if (fetch_status_is_damage(status))
+            error_append(&req->error, "; it has the cluster metadata, which cannot be left out");
+        fail_read(f, req->bad_cut, &req->error);
         return;
     }
     const struct catalog_group *log = catalog_group(&f->catalog, METADATA_GROUP_ID);
@@ -500,11 +515,11 @@ static bool may_claim(struct archive_follower *f)
            reports_are_complete(f->restore, f->job, 0) && !reports_have_damage(f->restore, f->job);
 }
 
-static void on_claimed(struct claim *claim, int status, const char *message)
+static void on_claimed(struct claim *claim, const struct error *error)
 {
     struct archive_follower *f = container_of(claim, struct archive_follower, claim);
-    if (status != 0)
-        retry(f, message);
+    if (error != NULL)
+        retry(f, error);
     else
         succeed(f, 0);
 }
@@ -524,12 +539,12 @@ static void start_claim(struct archive_follower *f)
 }
 
 /* No node downloads or erases anything for a promotion that cannot happen. */
-static void give_up(struct archive_follower *f, const char *reason)
+static void give_up(struct archive_follower *f, const struct error *cause)
 {
     cluster_job next = *f->job;
     next.former_owner = f->history.newest->owner;
     if (changes_may_advance(f->restore))
-        changes_give_up(f->restore, next, reason);
+        changes_give_up(f->restore, next, cause->message);
     f->report.has_caught_up = false;
     end_pass(f, RETRY_MIN_MS);
 }
@@ -545,21 +560,22 @@ static uint32_t needed_level(const struct archive_follower *f)
 /* A cluster stores nothing above its own level, and must not fence a primary that it cannot replace. */
 static void await_upgrade(struct archive_follower *f)
 {
-    char message[RESTORE_MESSAGE_SIZE];
+    struct error error;
     cluster_upgrade_automatically(options(f)->cluster, needed_level(f));
-    snprintf(message, sizeof message,
-             "the archive has feature level %" PRIu32 ", but this cluster only %" PRIu32
-             "; it raises its level as soon as all its nodes are up and run the new version",
-             needed_level(f), metadata_feature_level(restore_metadata(f->restore)));
-    retry(f, message);
+    error_set(&error, ERR_UNSUPPORTED_VERSION,
+              "the archive has feature level %" PRIu32 ", but this cluster only %" PRIu32
+              "; it raises its level as soon as all its nodes are up and run the new version",
+              needed_level(f), metadata_feature_level(restore_metadata(f->restore)));
+    retry(f, &error);
 }
 
 static void on_catalog_loaded(struct history_req *req, int status)
 {
     struct archive_follower *f = req->data;
-    char name[BUCKET_NAME_SIZE], message[RESTORE_MESSAGE_SIZE];
-    const char *objection =
-        status == 0 && job_phase(f->job) == RESTORE_CLAIMING ? claim_objection(f->job, req, message) : NULL;
+    char name[BUCKET_NAME_SIZE];
+    struct error error;
+    bool must_give_up =
+        status == 0 && job_phase(f->job) == RESTORE_CLAIMING && claim_check(f->job, req, &error) != 0;
     bool is_foreign = req->newest != NULL && !job_has_archive(f->job, req->newest);
     if (req->newest != NULL && !is_foreign)
         f->seen_owner = req->newest->owner;
@@ -568,20 +584,20 @@ static void on_catalog_loaded(struct history_req *req, int status)
     if (status == 0)
         f->report.is_contested = history_is_contested(req);
     if (is_foreign) {
-        retry(f, "the archive has been replaced by that of another cluster; to follow that one, run "
-                 "`flotilla restore cancel` and `flotilla standby start`");
+        await_change(f, "the archive has been replaced by that of another cluster; to follow that one, run "
+                        "`flotilla restore cancel` and `flotilla standby start`");
     } else if (status != 0) {
-        fail_read(f, status, req->bad_cut, req->message);
-    } else if (objection != NULL) {
-        give_up(f, objection);
+        fail_read(f, req->bad_cut, &req->error);
+    } else if (must_give_up) {
+        give_up(f, &error);
     } else if (needed_level(f) > metadata_feature_level(restore_metadata(f->restore))) {
         await_upgrade(f);
     } else if (!seals(f) && req->found->branch != f->job->branch) {
         follow_branch(f);
     } else if (seals(f) && req->found->id != f->job->cut_id) {
-        snprintf(message, sizeof message, "the object %s is not the one that the restore began with",
-                 archive_cut_name(f->job->cut, name));
-        stop(f, 0, message);
+        error_set(&error, ERR_CONFLICT, "the object %s is not the one that the restore began with",
+                  archive_cut_name(f->job->cut, name));
+        stop(f, 0, &error);
     } else if (may_claim(f)) {
         start_claim(f);
     } else if (!seals(f) && f->filled_id == req->found->id && f->plan.version == host_version(f)) {
@@ -599,7 +615,7 @@ static void on_journal_failed(void *data, int status)
     ((struct archive_follower *)data)->has_failed_journal = true;
 }
 
-static int open_filler(struct archive_follower *f, char *message, size_t message_size)
+static int open_filler(struct archive_follower *f, struct error *error)
 {
     const struct restore_options *o = options(f);
     char path[FORMAT_PATH_MAX];
@@ -610,7 +626,8 @@ static int open_filler(struct archive_follower *f, char *message, size_t message
                                             .owner = data_dir_owner(o->data_dir),
                                             .failed = on_journal_failed,
                                             .data = f};
-    int status = journal_open(&journal, &f->journal, message, message_size);
+    int status = journal_open(&journal, &f->journal, error->message, sizeof error->message);
+    error->code = status;
     if (status != 0) {
         f->journal = NULL;
         if (status == ERR_CORRUPT)
@@ -631,16 +648,15 @@ static int open_filler(struct archive_follower *f, char *message, size_t message
 
 static void begin_pass(struct archive_follower *f)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error = {0};
     struct history_query query = {.target = HISTORY_RESTORE_POINT, .at_ms = INT64_MAX};
     if (f->staging.step != STAGING_FILLING || f->staging.job.id != f->job->id || f->is_staging_unsure) {
         set_staging(f, STAGING_FILLING, f->job->id, host_version(f));
         return;
     }
-    if ((f->bucket == NULL &&
-         restore_open_bucket(f->restore, f->job->url, &f->bucket, message, sizeof message) != 0) ||
-        (f->filler == NULL && open_filler(f, message, sizeof message) != 0)) {
-        retry(f, message);
+    if ((f->bucket == NULL && restore_open_bucket(f->restore, f->job->url, &f->bucket, &error) != 0) ||
+        (f->filler == NULL && open_filler(f, &error) != 0)) {
+        retry(f, &error);
         return;
     }
     query.allows_stale = job_phase(f->job) != RESTORE_CLAIMING || !f->job->discards_later;

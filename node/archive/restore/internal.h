@@ -31,7 +31,7 @@ struct restore {
     uint64_t obstacle_ms;     /* The env_now_ms since which the job has had an obstacle, or 0. */
     struct rpc_restore order; /* The switch that this node must make, once it knows of it. */
     uint64_t switch_ms;       /* The env_now_ms before which it does not make that switch. */
-    char start_failure[RESTORE_MESSAGE_SIZE];
+    struct error start_failure;
 
     struct env_timer timer;
     struct metric metrics[4];
@@ -51,16 +51,16 @@ enum restore_phase job_phase(const cluster_job *job); /* Accepts NULL. */
  * the same ids, indexes and terms, so they must not continue the downloads. */
 bool job_has_archive(const cluster_job *job, const Flotilla__Archive__Header *h);
 bool job_leaves_out(const cluster_job *job, uint64_t raft_group_id);
-/* Returns false, and a message that names the node, if a node's program is known to lack this feature level
+/* Returns false, and an error that names the node, if a node's program is known to lack this feature level
  * of an archive. A node that is down counts with the program that it ran last. */
-bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE]);
+bool restore_supports_level(const struct restore *r, uint32_t level, struct error *error);
 /* Returns the archive's feature level as far as an ended search has seen it, even a failed one, or 0. */
 uint32_t restore_archive_level(const struct history_req *history);
 /* Makes the next loop iteration check the job. */
 void restore_wake(struct restore *r);
 /* Opens a bucket with this node's keys and credentials, under the rules of bucket_open. */
-int restore_open_bucket(const struct restore *r, const char *url, struct bucket **bucket, char *message,
-                        size_t message_size);
+int restore_open_bucket(const struct restore *r, const char *url, struct bucket **bucket,
+                        struct error *error);
 
 /* ---- reports.c ---- */
 
@@ -91,8 +91,8 @@ void changes_fail(struct restore *r, const node_report *report);
 void changes_start_standby(struct restore *r);
 /* Ends a promotion that has not taken over the archive, under the rule of changes_advance. */
 void changes_give_up(struct restore *r, cluster_job job, const char *reason);
-/* Returns, in `out`, why a job that has not chosen between the states of this stale cut is rejected. */
-const char *changes_explain_choice(const Flotilla__Archive__Header *h, char out[RESTORE_MESSAGE_SIZE]);
+/* Returns the error for a job that has not chosen between the states of this stale cut. */
+int changes_explain_choice(const Flotilla__Archive__Header *h, struct error *error);
 void changes_close(struct restore *r);
 
 /* ---- plan.c: what this node must hold for a cut ---- */
@@ -106,9 +106,9 @@ struct fill_plan {
 };
 
 /* Replaces the plan, which starts out zeroed. In RESTORE_FILLING, it prepares the seal too. The plan points
- * into the catalog. Returns 0, or an error and a message. */
+ * into the catalog.  */
 int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct catalog *catalog,
-                   struct metadata *archived, const cluster_job *job, char *message, size_t message_size);
+                   struct metadata *archived, const cluster_job *job, struct error *error);
 void fill_plan_clear(struct fill_plan *plan);
 enum { PARTITION_LABEL_SIZE = 600 };
 /* Returns the name of the Raft group's partition for display, which may be in `name`. */
@@ -125,8 +125,8 @@ struct claim {
     const struct catalog *catalog; /* At the newest cut that the job may use. */
     const Flotilla__Archive__Header *newest;
     bool is_contested; /* See history_is_contested. */
-    /* Receives 0 if the job is changing, or if the attempt should be repeated immediately. */
-    void (*cb)(struct claim *claim, int status, const char *message);
+    /* Receives NULL if the job is changing, or if the attempt should be repeated immediately. */
+    void (*cb)(struct claim *claim, const struct error *error);
     struct bucket_req request;    /* private from here */
     struct section_writer writer; /* The claim owns its header. */
     struct history_req history;
@@ -134,10 +134,9 @@ struct claim {
 
 /* Returns true if the cut is the promotion of this job. */
 bool claim_has_succeeded(const cluster_job *job, const Flotilla__Archive__Header *newest);
-/* Returns why the promotion must give up, possibly in `out`, or NULL. */
-const char *claim_objection(const cluster_job *job, const struct history_req *history,
-                            char out[RESTORE_MESSAGE_SIZE]);
-/* Needs a job without an objection. May call `cb` before it returns. */
+/* Returns ERR_CONFLICT if the promotion must give up, and otherwise 0. */
+int claim_check(const cluster_job *job, const struct history_req *history, struct error *error);
+/* Needs a job that passes claim_check. May call `cb` before it returns. */
 void claim_start(struct claim *c);
 void claim_stop(struct claim *c);
 

@@ -100,8 +100,7 @@ static bool plan_loss(struct restore_planning *p, const cluster_job *job, Flotil
     return true;
 }
 
-static int prepare_seal(struct restore_planning *p, const cluster_job *job, char *message,
-                        size_t message_size)
+static int prepare_seal(struct restore_planning *p, const cluster_job *job, struct error *error)
 {
     Flotilla__Restore__Job result = FLOTILLA__RESTORE__JOB__INIT;
     cluster_job done = *job;
@@ -110,8 +109,8 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
     done.n_left_out_names = p->name_count;
     result.cluster = &done;
     struct slice location;
-    int status = inheritance_pack(metadata_archive(p->archived), job->url, job->restarted_ms, &location,
-                                  message, message_size);
+    int status =
+        inheritance_pack(metadata_archive(p->archived), job->url, job->restarted_ms, &location, error);
     if (status != 0)
         return status;
     struct slice packed = archive_pack(&result.base);
@@ -142,14 +141,15 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, char
                                              .voters = p->voters};
     Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     status = restored_snapshot(p->archived, plan_loss(p, job, &loss) ? &loss : NULL, p->host, job->kept_user,
-                               &meta, &p->plan->snapshot, message, message_size);
+                               &meta, &p->plan->snapshot, error->message, sizeof error->message);
+    error->code = status;
     slice_unref(&packed);
     slice_unref(&location);
     return status;
 }
 
 int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct catalog *catalog,
-                   struct metadata *archived, const cluster_job *job, char *message, size_t message_size)
+                   struct metadata *archived, const cluster_job *job, struct error *error)
 {
     struct restore_planning p = {.plan = plan,
                                  .catalog = catalog,
@@ -166,7 +166,7 @@ int fill_plan_make(struct fill_plan *plan, const struct restore *r, const struct
     metadata_each_stored_topic(archived, add_topic, &p);
     if (env_sabotaged(r->options.env, SABOTAGE_PRODUCER_IDS_REUSED))
         restored_reuse_producer_ids(archived);
-    int status = job_phase(job) == RESTORE_FILLING ? prepare_seal(&p, job, message, message_size) : 0;
+    int status = job_phase(job) == RESTORE_FILLING ? prepare_seal(&p, job, error) : 0;
     id_map_close(&p.left_out);
     while (p.name_count > 0)
         free(p.left_out_names[--p.name_count]);

@@ -197,10 +197,10 @@ static void summarize(const struct restore *r, const cluster_job *job, struct re
     int64_t now_ms = cluster_time_ms(r->options.cluster);
     uint64_t limit_ms = max_u64(LAG_LIMIT_INTERVALS * r->options.config->interval_ms, LAG_LIMIT_MIN_MS);
     uint32_t level = follower_seen_level(r->follower, job);
-    char message[RESTORE_MESSAGE_SIZE];
+    struct error error;
     /* A node that is too old or down comes first, because the others may only be waiting for it. */
-    if (!restore_supports_level(r, level, message))
-        note_obstacle(s, "%s", message);
+    if (!restore_supports_level(r, level, &error))
+        note_obstacle(s, "%s", error.message);
     if (s->phase != RESTORE_SWITCHING)
         metadata_each_node(restore_metadata(r), note_if_down, &sum);
     metadata_each_node(restore_metadata(r), add_node, &sum);
@@ -253,7 +253,7 @@ void restore_status(struct restore *r, struct restore_status *s)
     s->left_out_count = job->n_left_out;
     s->left_out_names = job->left_out_names;
     s->left_out_name_count = job->n_left_out_names;
-    snprintf(s->phase == RESTORE_FAILED ? s->obstacle : s->promotion_failure, RESTORE_MESSAGE_SIZE, "%s",
+    snprintf(s->phase == RESTORE_FAILED ? s->obstacle : s->promotion_failure, RESTORE_TEXT_SIZE, "%s",
              job->failure);
     if (s->phase != RESTORE_DONE)
         summarize(r, job, s);

@@ -79,12 +79,11 @@ const cluster_job *restore_active_job(struct restore *r)
     return job_phase(job) != RESTORE_NONE && job_phase(job) != RESTORE_DONE ? job : NULL;
 }
 
-int restore_open_bucket(const struct restore *r, const char *url, struct bucket **bucket, char *message,
-                        size_t message_size)
+int restore_open_bucket(const struct restore *r, const char *url, struct bucket **bucket, struct error *error)
 {
     const struct bucket_options options = {
         .env = r->options.env, .logger = r->options.logger, .url = url, .config = r->options.config};
-    return bucket_open(&options, bucket, message, message_size);
+    return bucket_open(&options, bucket, error);
 }
 
 /* ---- feature levels ---- */
@@ -99,7 +98,7 @@ uint32_t restore_archive_level(const struct history_req *history)
     return history->found != NULL ? history->found->feature_level : 0;
 }
 
-bool restore_supports_level(const struct restore *r, uint32_t level, char message[RESTORE_MESSAGE_SIZE])
+bool restore_supports_level(const struct restore *r, uint32_t level, struct error *error)
 {
     static const char if_lost[] = ". If that node is lost for good, run `flotilla cluster remove ID --dead`";
     const struct cluster *cluster = r->options.cluster;
@@ -113,11 +112,11 @@ bool restore_supports_level(const struct restore *r, uint32_t level, char messag
             max_level = node->max_feature_level;
         if (max_level == 0 || max_level >= level)
             continue;
-        snprintf(message, RESTORE_MESSAGE_SIZE,
-                 "the archive has feature level %" PRIu32 ", but node %" PRIu32
-                 " supports only up to %" PRIu32
-                 "; start all nodes of this cluster with the version that wrote the archive%s",
-                 level, host_of_node(id), max_level, cluster_node_alive(cluster, id) ? "" : if_lost);
+        error_set(error, ERR_UNSUPPORTED_VERSION,
+                  "the archive has feature level %" PRIu32 ", but node %" PRIu32
+                  " supports only up to %" PRIu32
+                  "; start all nodes of this cluster with the version that wrote the archive%s",
+                  level, host_of_node(id), max_level, cluster_node_alive(cluster, id) ? "" : if_lost);
         return false;
     }
     return true;
@@ -164,13 +163,13 @@ static void leave_out(struct restore *r, const cluster_job *job)
 static void decide(struct restore *r, const cluster_job *job)
 {
     uint64_t version = metadata_version(restore_metadata(r));
-    char message[RESTORE_MESSAGE_SIZE];
+    struct error error;
     bool is_claiming = job_phase(job) == RESTORE_CLAIMING;
     if ((!is_claiming && job_phase(job) != RESTORE_FILLING) || !changes_may_advance(r))
         return;
     /* A promotion that waited for a new version would fence the primary whenever someone installs that. */
-    if (is_claiming && !restore_supports_level(r, follower_seen_level(r->follower, job), message)) {
-        changes_give_up(r, *job, message);
+    if (is_claiming && !restore_supports_level(r, follower_seen_level(r->follower, job), &error)) {
+        changes_give_up(r, *job, error.message);
         return;
     }
     /* A promotion waits for all nodes, so that a refusal names the damage of all. */

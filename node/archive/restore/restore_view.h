@@ -6,9 +6,13 @@
 #include "node/archive/catalog/staleness.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/env/async.h"
+#include "proto/error.h"
 #include "proto/security/acl.h"
 
-enum { RESTORE_MESSAGE_SIZE = 800, RESTORE_URL_SIZE = 1024 };
+enum {
+    RESTORE_TEXT_SIZE = 800, /* The limit on a failure in a node's report, in the job and in the status. */
+    RESTORE_URL_SIZE = 1024,
+};
 
 /* Every action succeeds without a change if it has been done already, so a client may repeat it. */
 enum restore_action {
@@ -106,8 +110,8 @@ struct restore_status {
     int64_t lag_ms;
     int64_t whole_ms; /* In RESTORE_FAILED: the newest restore point that cannot need the bad object, or 0. */
     bool is_stuck;    /* The obstacle has lasted, so an operator must act. */
-    char obstacle[RESTORE_MESSAGE_SIZE];          /* What delays or has stopped the job, or "". */
-    char promotion_failure[RESTORE_MESSAGE_SIZE]; /* Why the last promotion did not happen, or "". */
+    char obstacle[RESTORE_TEXT_SIZE];          /* What delays or has stopped the job, or "". */
+    char promotion_failure[RESTORE_TEXT_SIZE]; /* Why the last promotion did not happen, or "". */
 };
 
 #endif

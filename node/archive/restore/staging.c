@@ -1,8 +1,8 @@
 /* Keeps the file restore/state, and moves the restored files into place. Each step of a switch can be
  * repeated, and the state that orders it is removed last. */
 #include "node/archive/restore/staging.h"
-#include "node/storage/directory/data_dir.h"
 #include "node/base/assert.h"
+#include "node/storage/directory/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/text_file.h"
@@ -182,18 +182,18 @@ static int begin_switch(const struct paths *p, struct staging_state *state, stru
 }
 
 int staging_open(struct env *env, const char *data_dir, struct rpc_restore order, struct staging *staging,
-                 char *message, size_t message_size)
+                 struct error *error)
 {
     struct paths p = paths_of(env, data_dir);
     struct staging_state *state = &staging->state, completed;
     int status = read_state(env, p.staging, "state", state);
-    if (status == ERR_CORRUPT) {
-        snprintf(message, message_size,
-                 "%s/state is corrupt, so the node cannot tell how far its restore is. " SET_ASIDE_ADVICE(
-                     "To continue while the other nodes are up"),
-                 p.staging);
-        return status;
-    }
+    if (status == ERR_CORRUPT)
+        return error_set(
+            error, status,
+            "%s/state is corrupt, so the node cannot tell how far its restore is. " SET_ASIDE_ADVICE(
+                "To continue while the other nodes are up"),
+            p.staging);
+
     if (status == 0 && order.id != 0)
         status = begin_switch(&p, state, order);
     staging->has_just_switched = status == 0 && state->step >= STAGING_SWITCHING;
@@ -204,11 +204,10 @@ int staging_open(struct env *env, const char *data_dir, struct rpc_restore order
     /* The node acts on what it has read, so that must be durable. */
     if (status == 0)
         status = state->step == STAGING_ABSENT ? erase(&p) : sync_both(&p);
-    if (status != 0) {
-        snprintf(message, message_size, "cannot use the restored data in %s: %s%s", p.staging,
-                 error_text(status), data_dir_advice(status));
-        return status;
-    }
+    if (status != 0)
+        return error_set(error, status, "cannot use the restored data in %s: %s%s", p.staging,
+                         error_text(status), data_dir_advice(status));
+
     /* The file matters only until the other nodes have switched, so damage must not stop the node. */
     (void)read_state(env, data_dir, "restored", &completed);
     staging->completed = completed.job;

@@ -5,6 +5,7 @@
 
 #include "node/env/env.h"
 #include "node/rpc/restored_peers.h"
+#include "proto/error.h"
 
 #define STAGING_GROUPS  "restore/groups"
 #define STAGING_JOURNAL "restore/journal"
@@ -31,9 +32,9 @@ struct staging {
 };
 
 /* Makes the switch `order` unless it is zeroed, or completes one that was interrupted, and reads the state.
- * The data directory must be locked, and its journal closed. Returns 0, or an error and a message. */
+ * The data directory must be locked, and its journal closed.  */
 int staging_open(struct env *env, const char *data_dir, struct rpc_restore order, struct staging *staging,
-                 char *message, size_t message_size);
+                 struct error *error);
 /* Durably replaces the state `from` with `to`. The content is deleted if `to` is absent or of another job. */
 int staging_change(struct env *env, const char *data_dir, struct staging_state from, struct staging_state to);
 

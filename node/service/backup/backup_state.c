@@ -52,12 +52,12 @@ int backup_describe(const struct session *session, struct backup_report *report)
 
 static void add_remote_problems(const struct service *s, struct problem_list *list)
 {
-    char obstacle[BUCKET_MESSAGE_SIZE];
+    struct error obstacle;
     if (s->backup == NULL)
         return;
     struct remote_store_health health = remote_store_health(s->remote);
-    if (backup_find_remote_obstacle(s->backup, obstacle, sizeof obstacle))
-        problem_add(list, PROBLEM_REMOTE_FAILING, "%s", obstacle);
+    if (backup_find_remote_obstacle(s->backup, &obstacle))
+        problem_add(list, PROBLEM_REMOTE_FAILING, "%s", obstacle.message);
     else if (health.failure != NULL)
         problem_add(list, PROBLEM_REMOTE_FAILING, "%s", health.failure);
     const archive_damage *damage = damage_summarize(s->backup).remote;
@@ -86,7 +86,7 @@ static void add_damage_problems(const struct service *s, struct problem_list *li
 
 static void add_role_problem(const struct service *s, struct problem_list *list)
 {
-    char cause[BUCKET_MESSAGE_SIZE];
+    char cause[ERROR_MESSAGE_SIZE];
     if (s->backup != NULL && view_is_loaded(s) && backup_explain_role(s->backup, cause, sizeof cause))
         problem_add(
             list, cluster_role(s->cluster) == ROLE_WAITING ? PROBLEM_WAITING_FOR_ARCHIVE : PROBLEM_UNASSIGNED,

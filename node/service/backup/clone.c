@@ -52,8 +52,7 @@ static void submit(const struct session *session, struct clone_req *req,
 }
 
 /* The clone has the owner of the original. */
-static int check_quota(const struct service *s, const Flotilla__CloneJob *job,
-                       char message[CLONE_MESSAGE_SIZE])
+static int check_quota(const struct service *s, const Flotilla__CloneJob *job, struct error *error)
 {
     const char *owner = job->topic->name[0] != '\0' ? job->topic->owner : job->queue->user;
     uint64_t limit = owner[0] != '\0' ? metadata_storage_quota(cluster_metadata(s->cluster), owner) : 0;
@@ -64,22 +63,21 @@ static int check_quota(const struct service *s, const Flotilla__CloneJob *job,
         job->replica_bytes * (replicas < nodes ? replicas : nodes) + (uint64_t)(used > 0 ? used : 0);
     if (limit == 0 || needed <= limit)
         return 0;
-    snprintf(message, CLONE_MESSAGE_SIZE,
-             "with the clone, user '%s' would store %" PRIu64 " bytes, and has a storage quota of %" PRIu64
-             "; raise it with flotilla quota set",
-             owner, needed, limit);
-    return ERR_STORAGE_QUOTA_EXCEEDED;
+    return error_set(error, ERR_STORAGE_QUOTA_EXCEEDED,
+                     "with the clone, user '%s' would store %" PRIu64
+                     " bytes, and has a storage quota of %" PRIu64 "; raise it with flotilla quota set",
+                     owner, needed, limit);
 }
 
-static void on_planned(void *data, int status, const Flotilla__CloneJob *job, const char *message)
+static void on_planned(void *data, const Flotilla__CloneJob *job, const struct error *error)
 {
     struct clone_req *req = data;
-    char reason[CLONE_MESSAGE_SIZE];
+    struct error excess;
     req->is_planning = false;
-    if (status == 0 && (status = check_quota(req->service, job, reason)) != 0)
-        message = reason;
-    if (status != 0) {
-        finish(req, status, message);
+    if (error == NULL && check_quota(req->service, job, &excess) != 0)
+        error = &excess;
+    if (error != NULL) {
+        finish(req, error->code, error_describe(error));
         return;
     }
     Flotilla__ChangeClone change = FLOTILLA__CHANGE_CLONE__INIT;
@@ -92,15 +90,16 @@ static void on_planned(void *data, int status, const Flotilla__CloneJob *job, co
 
 static void start_job(const struct session *session, struct clone_req *req)
 {
-    char message[CLONE_MESSAGE_SIZE];
-    snprintf(message, sizeof message, "source=%s", req->source);
+    struct error error;
+    char detail[700];
+    snprintf(detail, sizeof detail, "source=%s", req->source);
     req->change =
-        access_change_begin(session, "restore", req->vhost != NULL ? "queue" : "topic", req->name, message);
+        access_change_begin(session, "restore", req->vhost != NULL ? "queue" : "topic", req->name, detail);
     const struct clone_query query = {req->url, req->vhost, req->source, req->name, req->at_ms};
-    int status = clone_plan(req->service->clone_runner, &query, on_planned, req, message);
+    int status = clone_plan(req->service->clone_runner, &query, on_planned, req, &error);
     req->is_planning = status == 0;
     if (status != 0)
-        finish(req, status, message);
+        finish(req, status, error.message);
 }
 
 void admin_start_clone(const struct session *session, struct clone_req *req, clone_cb cb)

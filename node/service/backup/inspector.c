@@ -47,8 +47,7 @@ int inspector_open_bucket(struct service *s, const char *url, struct bucket **bu
     if (url != NULL && strcmp(url, s->config->archive.url) != 0) {
         const struct bucket_options options = {
             .env = s->env, .logger = s->logger, .url = url, .config = &s->config->archive};
-        error_clear(error);
-        return error->code = bucket_open(&options, bucket, error->message, sizeof error->message);
+        return bucket_open(&options, bucket, error);
     }
     if ((*bucket = s->bucket) != NULL)
         return 0;

@@ -38,7 +38,7 @@ static void destroy(struct listing *l)
 static void finish(struct listing *l, int status)
 {
     if (status != 0)
-        async_explain_text(&l->req->async, l->read.message[0] != '\0' ? l->read.message : l->search.message);
+        async_explain_with(&l->req->async, l->read.error.code != 0 ? &l->read.error : &l->search.error);
     l->result.newest = l->search.newest;
     l->req->result = &l->result;
     /* Clients would take these two errors for a failure of the node, and for a lack of their own rights. */
@@ -140,7 +140,7 @@ static void on_walked(struct history_req *req, int status)
     struct listing *l = req->data;
     const Flotilla__Archive__Header *h = req->found;
     if (is_bad_cut(status)) {
-        async_explain_text(&l->req->async, req->message);
+        async_explain_with(&l->req->async, &req->error);
         note_bad_cut(l, req->bad_cut);
     } else if (status != 0) {
         finish(l, status);
@@ -162,7 +162,7 @@ static void on_found(struct history_req *req, int status)
     struct listing *l = req->data;
     if (status == ERR_CORRUPT && req->newest == NULL && req->bad_cut > req->oldest_cut) {
         /* The restore points before a damaged newest cut are what the operator needs now. */
-        async_explain_text(&l->req->async, req->message);
+        async_explain_with(&l->req->async, &req->error);
         history_load(req, l->bucket,
                      (struct history_query){.target = HISTORY_RESTORE_POINT,
                                             .number = req->bad_cut,

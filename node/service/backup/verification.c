@@ -68,8 +68,8 @@ static enum verification_state state_of(const struct verification *v)
         return VERIFICATION_CANCELED;
     if (v->report.damage_count > 0)
         return awaits_confirmation(v) ? VERIFICATION_RUNNING : VERIFICATION_DAMAGED;
-    return v->report.status != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED
-                                                                        : VERIFICATION_PASSED;
+    return v->report.error.code != 0 || v->report.whole_restore_points == 0 ? VERIFICATION_FAILED
+                                                                            : VERIFICATION_PASSED;
 }
 
 static int describe(const struct verification *v, struct verification_view *view, struct error *error)
@@ -88,12 +88,12 @@ static int describe(const struct verification *v, struct verification_view *view
                                        .intact_restore_points = r->whole_restore_points,
                                        .newest_intact_ms = r->newest_whole_restore_point_ms,
                                        .damage_count = r->damage_count};
-    if (r->status != 0)
-        view->failure = r->message;
+    if (r->error.code != 0)
+        view->failure = error_describe(&r->error);
     else if (view->state == VERIFICATION_FAILED)
         view->failure = "the archive has no restore point yet";
     for (size_t i = 0; i < r->damage_count && i < DAMAGED_OBJECTS_MAX; i++)
-        view->damage[i] = (struct damaged_object){r->damage[i].name, r->damage[i].message};
+        view->damage[i] = (struct damaged_object){r->damage[i].name, r->damage[i].error.message};
     return 0;
 }
 

@@ -40,7 +40,7 @@ static const struct slice *read_object(struct archive_audit *a, const char *name
     bucket_get(a->bucket, &read.req, name, 0, BUCKET_WHOLE, on_read);
     ASSERT(sim_run_until(a->sim, 2 * BUCKET_PATIENCE_MS * NS_PER_MS, is_done, &read));
     if (read.status != 0) {
-        history_fail(a->history, "the archive cannot be read: %s", read.req.message);
+        history_fail(a->history, "the archive cannot be read: %s", read.req.error.message);
         return NULL;
     }
     content = memory_alloc(sizeof(*content));
@@ -62,7 +62,7 @@ static int64_t read_clock(void *sim)
 
 static void open_bucket(struct archive_audit *a, const struct sim_bucket *original)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+
     struct sim_bucket *copy = sim_bucket_clone(original);
     a->sim = sim_create(1);
     struct sim_host *host = sim_host_create(a->sim, "auditor");
@@ -74,7 +74,7 @@ static void open_bucket(struct archive_audit *a, const struct sim_bucket *origin
                                                logger_create(STDERR_FILENO, 0, LOG_ERROR, read_clock, a->sim),
                                            .url = a->config.archive.url,
                                            .config = &a->config.archive};
-    ASSERT(bucket_open(&options, &a->bucket, message, sizeof(message)) == 0);
+    ASSERT(bucket_open(&options, &a->bucket, NULL) == 0);
     a->copy = copy;
     remote_objects_init(&a->remote, a->history);
     a->objects = json_object();

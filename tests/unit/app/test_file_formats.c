@@ -72,14 +72,14 @@ static int remote_location(void)
     const struct location_access elsewhere = {.url = "/other"};
     location.url = directory;
     written(location_file_write(env, directory, &location));
-    return location_file_is_readable(env, directory, &elsewhere, message, sizeof message) ? ERR_CORRUPT : 0;
+    return location_file_is_readable(env, directory, &elsewhere, NULL) ? ERR_CORRUPT : 0;
 }
 
 static int restore_state(void)
 {
     struct staging staging = {0};
     written(staging_change(env, directory, staging.state, (struct staging_state){.step = STAGING_FILLING}));
-    return staging_open(env, directory, (struct rpc_restore){0}, &staging, message, sizeof message);
+    return staging_open(env, directory, (struct rpc_restore){0}, &staging, NULL);
 }
 
 static int wal_pointer(void)

@@ -256,13 +256,13 @@ void model_cut(struct model *m, bool is_full)
 
 struct bucket *model_open_bucket(struct model *m, struct sim_host *host)
 {
-    char message[BUCKET_MESSAGE_SIZE];
+    struct error error;
     struct bucket *b;
     sim_bucket_attach(m->store, host);
     const struct bucket_options options = {
         .env = sim_host_env(host), .logger = m->logger, .url = m->config.url, .config = &m->config};
-    if (bucket_open(&options, &b, message, sizeof message) != 0)
-        fail_msg("%s", message);
+    if (bucket_open(&options, &b, &error) != 0)
+        fail_msg("%s", error.message);
     return b;
 }
 
@@ -339,8 +339,8 @@ void model_node_open(struct model_node *n, struct model *m, struct sim_host *hos
     snprintf(path, sizeof path, "%s/journal", directory);
     const struct journal_options journal = {
         .env = env, .logger = m->logger, .path = path, .owner = journal_owner, .durable = on_durable};
-    if (journal_open(&journal, &n->journal, n->message, sizeof n->message) != 0)
-        fail_msg("%s", n->message);
+    if (journal_open(&journal, &n->journal, n->result.error.message, sizeof n->result.error.message) != 0)
+        fail_msg("%s", n->result.error.message);
     snprintf(path, sizeof path, "%s/groups", directory);
     n->filler = filler_create(
         &(struct filler_options){env, m->logger, n->bucket, n->flusher, NULL, n->journal, path, node_id});
@@ -365,12 +365,10 @@ void model_node_done(void *data, const struct fill_result *result)
     assert_false(n->is_done);
     n->is_done = true;
     n->result = *result;
-    snprintf(n->message, sizeof n->message, "%s", result->message);
-    n->result.message = n->message;
 }
 
 int model_node_await(struct model_node *n)
 {
     model_await(n->model, &n->is_done);
-    return n->result.status;
+    return n->result.error.code;
 }

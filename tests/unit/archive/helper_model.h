@@ -70,7 +70,6 @@ struct model_node {
     struct filler *filler;
     bool is_done;
     struct fill_result result;
-    char message[BUCKET_MESSAGE_SIZE];
 };
 void model_node_open(struct model_node *n, struct model *m, struct sim_host *host, const char *directory,
                      uint32_t node_id, uint64_t journal_owner);

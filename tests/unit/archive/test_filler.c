@@ -67,7 +67,7 @@ static uint64_t fill(void)
     uint64_t before = sim_bucket_counts(m.store).get_bytes;
     start(filler_fill, &m.catalog, m.group_count);
     if (model_node_await(&node) != 0)
-        fail_msg("%s", node.message);
+        fail_msg("%s", node.result.error.message);
     assert_int_equal(filler_progress(node.filler).done_bytes, filler_progress(node.filler).total_bytes);
     return sim_bucket_counts(m.store).get_bytes - before;
 }
@@ -432,12 +432,12 @@ static void test_bad_object_is_named(void **state)
     start(filler_fill, &m.catalog, 2);
     assert_int_equal(model_node_await(&node), ERR_CORRUPT);
     assert_int_equal(node.result.bad_cut, 3);
-    assert_non_null(strstr(node.message, m.object_names[3]));
+    assert_non_null(strstr(node.result.error.message, m.object_names[3]));
     sim_bucket_lose(m.store, m.object_names[3]);
     start(filler_fill, &m.catalog, 2);
     assert_int_equal(model_node_await(&node), ERR_NOT_FOUND);
     assert_int_equal(node.result.bad_cut, 3);
-    assert_non_null(strstr(node.message, m.object_names[3]));
+    assert_non_null(strstr(node.result.error.message, m.object_names[3]));
     end();
 }
 
@@ -450,7 +450,7 @@ static void test_invalid_batch_in_an_intact_object_is_rejected(void **state)
     model_cut(&m, false);
     start(filler_fill, &m.catalog, 1);
     assert_int_equal(model_node_await(&node), ERR_CORRUPT);
-    assert_non_null(strstr(node.message, m.object_names[1]));
+    assert_non_null(strstr(node.result.error.message, m.object_names[1]));
     end();
 }
 
@@ -478,7 +478,7 @@ static void test_full_disk_fails_and_the_fill_can_be_repeated(void **state)
     sim_disk_capacity(host, 600 << 10);
     start(filler_fill, &m.catalog, 4);
     assert_int_equal(model_node_await(&node), ERR_NO_SPACE);
-    assert_non_null(strstr(node.message, "the disk is full"));
+    assert_non_null(strstr(node.result.error.message, "the disk is full"));
     assert_int_equal(node.result.bad_cut, 0);
     sim_disk_capacity(host, 1 << 30);
     sim_run_for(m.sim, NS_PER_S);

@@ -18,7 +18,7 @@ enum { OLD = 0x11, NEW = 0x23 };
 static const struct location_access old_key = {URL, {{OLD}, 1}}, new_key = {URL, {{NEW}, 1}},
                                     old_first = {URL, {{OLD, NEW}, 2}}, new_first = {URL, {{NEW, OLD}, 2}},
                                     no_key = {URL, {{0}, 1}}, new_or_none = {URL, {{NEW, 0}, 2}};
-static char message[1024];
+static struct error error;
 
 /* Frees `l`, which may be NULL. */
 static Flotilla__Remote__Location *extend(Flotilla__Remote__Location *l, const struct location_access *access,
@@ -37,8 +37,8 @@ static Flotilla__Remote__Location *extend(Flotilla__Remote__Location *l, const s
 static void assert_rejected(const Flotilla__Remote__Location *l, const struct location_access *access,
                             const char *cause)
 {
-    assert_false(location_is_readable(l, access, message, sizeof message) || location_is_writable(l, access));
-    assert_non_null(strstr(message, cause));
+    assert_false(location_is_readable(l, access, &error) || location_is_writable(l, access));
+    assert_non_null(strstr(error.message, cause));
 }
 
 static void test_rotation_needs_both_keys(void **state)
@@ -46,7 +46,7 @@ static void test_rotation_needs_both_keys(void **state)
     (void)state;
     Flotilla__Remote__Location *l = extend(NULL, &old_first, 5);
     assert_true(location_is_writable(l, &old_key));
-    assert_true(location_is_readable(l, &new_first, NULL, 0));
+    assert_true(location_is_readable(l, &new_first, NULL));
     l = extend(l, &new_first, 6);
     assert_int_equal(l->rewritten_ms, 5);
     assert_true(location_is_writable(l, &old_first));
@@ -83,15 +83,15 @@ static void test_copy_guards_directory_and_is_kept_on_full_disk(void **state)
     Flotilla__Remote__Location *l = extend(NULL, &old_key, 0), none = FLOTILLA__REMOTE__LOCATION__INIT;
     assert_int_equal(env_dir_create(env, "/d"), 0);
     assert_int_equal(location_file_write(env, "/d", l), 0);
-    assert_int_equal(location_file_check(env, "/d", &new_first, message, sizeof message), 0);
-    assert_int_equal(location_file_check(env, "/d", &new_key, message, sizeof message), ERR_INVALID_CONFIG);
-    assert_non_null(strstr(message, "/d/remote-location"));
+    assert_int_equal(location_file_check(env, "/d", &new_first, &error), 0);
+    assert_int_equal(location_file_check(env, "/d", &new_key, &error), ERR_INVALID_CONFIG);
+    assert_non_null(strstr(error.message, "/d/remote-location"));
     sim_disk_capacity(host, 1);
     assert_int_equal(location_file_write(env, "/d", l), 0);
     l = extend(l, &new_first, 0);
     assert_int_not_equal(location_file_write(env, "/d", l), 0);
     assert_int_equal(location_file_write(env, "/d", &none), 0);
-    assert_int_equal(location_file_check(env, "/d", &new_key, message, sizeof message), 0);
+    assert_int_equal(location_file_check(env, "/d", &new_key, &error), 0);
     location_free(l);
     sim_destroy(sim);
 }

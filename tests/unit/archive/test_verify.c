@@ -79,7 +79,7 @@ static void test_intact_archive_is_read_once(void **state)
 {
     (void)state;
     const struct verify_report *r = run();
-    assert_int_equal(r->status, 0);
+    assert_int_equal(r->error.code, 0);
     assert_int_equal(r->damage_count, 0);
     assert_int_equal(r->cuts, CUTS);
     assert_int_equal(r->total_cuts, CUTS);
@@ -95,12 +95,12 @@ static void test_bad_objects_spoil_only_the_restore_points_that_need_them(void *
     sim_bucket_corrupt(m.store, m.object_names[2], 200);
     sim_bucket_lose(m.store, m.object_names[8]);
     const struct verify_report *r = run();
-    assert_int_equal(r->status, 0);
+    assert_int_equal(r->error.code, 0);
     assert_int_equal(r->damage_count, 2);
     assert_string_equal(r->damage[0].name, m.object_names[2]);
-    assert_int_equal(r->damage[0].status, ERR_CORRUPT);
+    assert_int_equal(r->damage[0].error.code, ERR_CORRUPT);
     assert_string_equal(r->damage[1].name, m.object_names[8]);
-    assert_int_equal(r->damage[1].status, ERR_NOT_FOUND);
+    assert_int_equal(r->damage[1].error.code, ERR_NOT_FOUND);
     assert_int_equal(r->restore_points, CUTS);
     assert_int_equal(r->whole_restore_points, 5);
     assert_int_equal(r->newest_whole_restore_point, 7);
@@ -184,7 +184,7 @@ static void test_sweep_at_any_point_is_no_damage(void **state)
                     sim_bucket_lose(m.store, m.object_names[i - 6]);
             }
             model_await(&m, &is_done);
-            assert_int_equal(r->status, 0);
+            assert_int_equal(r->error.code, 0);
             assert_int_equal(r->damage_count, 0);
             assert_int_equal(r->newest_whole_restore_point, CUTS);
             assert_int_equal(r->cuts, r->total_cuts);
@@ -224,7 +224,7 @@ static void test_outage_is_a_failure_and_no_damage(void **state)
     sim_run_until(m.sim, NS_PER_S, has_made_gets, &gets);
     sim_bucket_set_faults(m.store, (struct sim_bucket_faults){.is_down = true});
     model_await(&m, &is_done);
-    assert_int_equal(r->status, ERR_UNREACHABLE);
+    assert_int_equal(r->error.code, ERR_UNREACHABLE);
     assert_int_equal(r->damage_count, 0);
 }
 

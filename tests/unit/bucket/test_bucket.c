@@ -28,9 +28,9 @@ static struct request r;
 
 static void open_bucket(void)
 {
-    char message[256];
+
     const struct bucket_options options = {.env = sim_host_env(host), .url = config.url, .config = &config};
-    assert_int_equal(bucket_open(&options, &bucket, message, sizeof message), 0);
+    assert_int_equal(bucket_open(&options, &bucket, NULL), 0);
 }
 
 static int set_up(void **state)
@@ -139,7 +139,7 @@ static void test_objects_of_any_size_are_read_whole_and_in_ranges(void **state)
         assert_int_equal(get(name, 0, BUCKET_WHOLE, size), 0);
         assert_int_equal(get(name, size, 1, 0), ERR_CORRUPT);
         assert_int_equal(get(name, size + 2 * FRAME, 1, 0), ERR_CORRUPT);
-        assert_non_null(strstr(r.req.message, name));
+        assert_non_null(strstr(r.req.error.message, name));
         for (unsigned round = 0; size > 0 && round < 4; round++) {
             unsigned position = (unsigned)sim_random(sim, size);
             size_t length = round == 0 ? size - position : 1 + sim_random(sim, size - position);
@@ -244,7 +244,7 @@ static void test_probe_rejects_a_server_that_ignores_conditions(void **state)
     (void)state;
     sim_bucket_set_faults(server, (struct sim_bucket_faults){.ignores_conditions = true});
     assert_int_equal(probe(), ERR_UNSUPPORTED);
-    assert_non_null(strstr(r.req.message, "If-None-Match"));
+    assert_non_null(strstr(r.req.error.message, "If-None-Match"));
 }
 
 static void test_outage_ends_a_request_after_the_patience(void **state)
@@ -318,7 +318,7 @@ static void test_missing_mount_is_no_empty_archive(void **state)
     open_bucket();
     assert_int_equal(list("cuts/", ""), ERR_UNREACHABLE);
     assert_int_equal(put("cuts/1", 1), ERR_UNREACHABLE);
-    assert_non_null(strstr(r.req.message, "/mount/archive does not exist"));
+    assert_non_null(strstr(r.req.error.message, "/mount/archive does not exist"));
 }
 
 static struct env_work *hung_jobs[100];
@@ -340,7 +340,7 @@ static void test_hung_directory_occupies_a_limited_number_of_its_own_workers(voi
     env->ops = &hanging;
     for (unsigned i = 0; i < 20; i++)
         assert_int_equal(put("data/a", 1), ERR_UNREACHABLE);
-    assert_non_null(strstr(r.req.message, "does not respond"));
+    assert_non_null(strstr(r.req.error.message, "does not respond"));
     assert_int_equal(hung_count, 8);
     env->ops = healthy;
     while (hung_count > 0)

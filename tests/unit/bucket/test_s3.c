@@ -26,7 +26,8 @@ static struct archive_config config;
 static struct bucket *bucket;
 static struct bucket_req req;
 static int status;
-static char message[256], names[256];
+static struct error error;
+static char names[256];
 
 /* The pending request. A test responds to each before the next is sent. */
 static struct http_outbound pending;
@@ -69,7 +70,7 @@ static int open_bucket(const char *location, char *const *environment)
     bucket_close(bucket);
     bucket = NULL;
     config.environment = environment;
-    return bucket_open(&options, &bucket, message, sizeof message);
+    return bucket_open(&options, &bucket, &error);
 }
 
 static void on_done(struct bucket_req *r, int result)
@@ -171,14 +172,14 @@ static void test_bad_settings_are_rejected(void **state)
                                             "s3://b?endpoint=http://key:secret@h"};
     for (size_t i = 0; i < sizeof locations / sizeof locations[0]; i++) {
         assert_int_equal(open_bucket(locations[i], NULL), ERR_INVALID_CONFIG);
-        assert_null(strstr(message, "secret"));
+        assert_null(strstr(error.message, "secret"));
     }
     config.is_unencrypted = false;
     assert_int_equal(open_bucket("s3://b", NULL), ERR_INVALID_CONFIG);
-    assert_contains(message, "archive-unencrypted");
+    assert_contains(error.message, "archive-unencrypted");
     config = (struct archive_config){.is_unencrypted = true, .key_file = "/key"};
     assert_int_equal(open_bucket("s3://b", NULL), ERR_INVALID_CONFIG);
-    assert_contains(message, "/key: the file does not exist");
+    assert_contains(error.message, "/key: the file does not exist");
 }
 
 static void test_permanent_errors_are_explained_and_not_retried(void **state)
@@ -210,7 +211,7 @@ static void test_permanent_errors_are_explained_and_not_retried(void **state)
         await_news();
         respond(cases[i].code, cases[i].body);
         assert_int_equal(status, cases[i].status);
-        assert_contains(req.message, cases[i].words);
+        assert_contains(req.error.message, cases[i].words);
     }
 }
 
@@ -277,7 +278,7 @@ static void test_named_profile_is_never_replaced_by_another_identity(void **stat
     assert_int_equal(status, ERR_PERMISSION);
     certificate_write_file(env, "/credentials", "[default]\naws_access_key_id=a\naws_secret_access_key=b\n");
     list("");
-    assert_contains(req.message, "needs a section [backup]");
+    assert_contains(req.error.message, "needs a section [backup]");
     certificate_write_file(env, "/credentials",
                            "# x\r\n[ backup ]\r\naws_access_key_id = c\r\naws_secret_access_key = "
                            "d=\r\n[z]\naws_access_key_id=e");

@@ -7,7 +7,7 @@
 
 uint64_t fixture_seed;
 struct fixture f;
-char put_message[BUCKET_MESSAGE_SIZE];
+
 static int log_fd;
 
 static int64_t wall_ms(void *data)
@@ -18,7 +18,7 @@ static int64_t wall_ms(void *data)
 int set_up(void **state)
 {
     (void)state;
-    char message[256];
+
     memset(&f, 0, sizeof f);
     f.sim = sim_create(fixture_seed);
     struct sim_host *host = sim_host_create(f.sim, "node");
@@ -30,7 +30,7 @@ int set_up(void **state)
     sim_bucket_attach(f.server, host);
     sim_bucket_configure(&f.config);
     const struct bucket_options options = {f.env, f.logger, NULL, f.config.url, &f.config};
-    assert_int_equal(bucket_open(&options, &f.bucket, message, sizeof message), 0);
+    assert_int_equal(bucket_open(&options, &f.bucket, NULL), 0);
     put_directly(f.bucket, ANCHOR, slice_copy("cut", 3));
     reopen(32 * MIB);
     return 0;
@@ -126,7 +126,7 @@ int put(struct remote_object object, struct slice content)
     remote_put(f.store, &req, GROUP, object, content, on_put);
     assert_int_equal(status, PENDING);
     run_until(has_status, &status);
-    strcpy(put_message, req.message);
+
     return status;
 }
 
@@ -272,6 +272,8 @@ void on_done(struct remote_req *req, int status)
     struct request *r = req->data;
     assert_int_equal(r->status, PENDING);
     r->status = status;
+    if (status != 0)
+        error_copy(&r->error, req->error);
     r->aborted_producer = req->abort_count == 1 ? req->aborts[0].producer_id : -1;
 }
 

@@ -46,9 +46,9 @@ const char *name_of(const struct remote_part *part);
 
 /* Appends a batch whose records have random timestamps. A thinned one lacks its last offsets. */
 void add_batch(struct bytes *out, int64_t offset, int records, int offsets, size_t value_bytes);
-/* Returns the status of remote_put, and leaves its message in `put_message`. */
+/* Returns the status of remote_put. */
 int put(struct remote_object object, struct slice content);
-extern char put_message[BUCKET_MESSAGE_SIZE];
+
 /* Stores an object without the store. */
 void put_directly(struct bucket *bucket, const char *name, struct slice content);
 struct slice get_directly(const char *name);
@@ -59,6 +59,7 @@ void trim(size_t chunk);
 
 struct request {
     struct remote_req req;
+    struct error error;
     int status;
     int64_t aborted_producer;
 };

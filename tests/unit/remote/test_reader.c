@@ -231,7 +231,7 @@ static void test_walk_reports_a_missing_page_and_skips_its_children(void **state
     assert_true(sim_bucket_lose(f.server, name_of(&f.log.parts[0])));
     remote_walk_start(&w, f.env, (struct remote_buckets){{f.bucket, f.bucket}, 2}, GROUP, &f.log);
     assert_int_equal(walk_next(&w), ERR_NOT_FOUND);
-    assert_non_null(strstr(w.message, name_of(&f.log.parts[0])));
+    assert_non_null(strstr(w.error.message, name_of(&f.log.parts[0])));
     assert_int_equal(walk_next(&w), 0);
     assert_int_equal(w.part.first_offset, f.log.parts[0].end_offset);
     remote_walk_next(&w, on_walked);

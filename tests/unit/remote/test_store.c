@@ -173,7 +173,7 @@ static void test_readers_that_cannot_wait_all_find_their_blocks(void **state)
 static void assert_damaged(int64_t offset, const struct remote_part *part)
 {
     assert_int_equal(read_at(&r, offset), ERR_REMOTE_UNAVAILABLE);
-    assert_non_null(strstr(r.req.message, name_of(part)));
+    assert_non_null(strstr(r.error.message, name_of(part)));
     assert_non_null(strstr(remote_store_health(f.store).damage, name_of(part)));
     assert_null(remote_store_health(f.store).failure);
 }
@@ -195,7 +195,7 @@ static void test_corrupt_block_is_shown_until_that_block_is_read(void **state)
     put_directly(f.bucket, name_of(f.chunks), changed);
     sim_run_for(f.sim, 2 * NS_PER_S);
     assert_damaged(0, f.chunks);
-    assert_non_null(strstr(r.req.message, "at byte 0"));
+    assert_non_null(strstr(r.error.message, "at byte 0"));
 
     put_directly(f.bucket, name_of(f.chunks), intact);
     sim_run_for(f.sim, 2 * NS_PER_S);
@@ -255,11 +255,11 @@ static void test_object_is_found_in_an_inherited_archive(void **state)
 {
     (void)state;
     const char *urls[] = {"invalid", "file:///empty", "file:///old"};
-    char message[256];
+
     struct bucket *old;
     add_chunks(2, 2, 100);
     const struct bucket_options options = {f.env, f.logger, NULL, urls[2], &f.config};
-    assert_int_equal(bucket_open(&options, &old, message, sizeof message), 0);
+    assert_int_equal(bucket_open(&options, &old, NULL), 0);
     put_directly(old, name_of(f.chunks), get_directly(name_of(f.chunks)));
     bucket_close(old);
     assert_true(sim_bucket_lose(f.server, name_of(f.chunks)));

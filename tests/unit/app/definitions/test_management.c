@@ -295,10 +295,10 @@ static void check_copy(const struct metadata *archived, const struct object *o, 
     const struct clone_query query = {"", o->kind == QUEUE ? VHOST_DEFAULT : NULL, o->name, name, 0};
     Flotilla__CloneJob job;
     struct arena arena;
-    char message[CLONE_MESSAGE_SIZE];
+
     arena_init(&arena, SIZE_MAX);
     assert_int_equal(definition_fill(&(struct clone_options){.cluster = nodes.nodes[0]->cluster}, archived,
-                                     &(struct catalog){.header = &header}, &query, &arena, &job, message),
+                                     &(struct catalog){.header = &header}, &query, &arena, &job, NULL),
                      0);
     struct management copy =
         management_decode(o->kind == QUEUE ? job.queue->management : job.topic->management);

@@ -103,7 +103,7 @@ static struct verify_report verify(void)
     WAIT_UNTIL(is_done);
     struct verify_report report = *archive_verify_report(v);
     archive_verify_destroy(v);
-    assert_int_equal(report.status, 0);
+    assert_int_equal(report.error.code, 0);
     return report;
 }
 
@@ -324,7 +324,7 @@ static void test_verification_reads_each_object_once_and_names_damage(void **sta
     }
     assert_int_equal(verify().damage_count, 0);
     assert_true(sim_bucket_lose(bucket, l.names[1]));
-    assert_int_equal(verify().damage[0].status, ERR_NOT_FOUND);
+    assert_int_equal(verify().damage[0].error.code, ERR_NOT_FOUND);
 }
 
 /* ---- an archive that disappears ---- */
@@ -623,8 +623,8 @@ static void test_every_core_may_upload(void **state)
     for (unsigned i = 0; i < 2 * NODES; i++) {
         struct node *core = cluster.cores[i / 2][i % 2];
         assert_true(remote_store_is_writable(core->service.remote));
-        assert_false(location_file_is_readable(core->env, core->config.data_dir, &(struct location_access){0},
-                                               NULL, 0));
+        assert_false(
+            location_file_is_readable(core->env, core->config.data_dir, &(struct location_access){0}, NULL));
     }
 }
 

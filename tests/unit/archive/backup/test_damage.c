@@ -18,7 +18,7 @@ static void test_damaged_earlier_cut_makes_next_controller_start_over(void **sta
     catalog_clear(&catalog);
     assert_int_equal(load_restore_point(INT64_MAX, false), ERR_CORRUPT);
     assert_int_equal(history.bad_cut, damaged);
-    assert_non_null(strstr(history.message, name));
+    assert_non_null(strstr(history.error.message, name));
     restart_nodes();
     assert_true(archived_records(INT64_MAX, false) > 0);
 }
@@ -220,7 +220,7 @@ static void test_lost_section_is_reported_and_replaced_by_a_full_cut(void **stat
     assert_true(sim_bucket_lose(store, archive_section_name(catalog.header, 0, name)));
     catalog_clear(&catalog);
     assert_int_equal(load_restore_point(INT64_MAX, false), ERR_CORRUPT);
-    assert_non_null(strstr(history.message, name));
+    assert_non_null(strstr(history.error.message, name));
     run_ms(3 * SETTLE_MS);
     const archive_integrity *list = damage_list(service(0)->backup);
     assert_true(list->n_damage == 1 && list->damage[0]->replaced_cut != 0);

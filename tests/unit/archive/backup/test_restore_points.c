@@ -156,7 +156,7 @@ static void test_stale_window_leaves_no_restore_point_in_status(void **state)
     assert_true(backup_is_behind(service(0)->backup));
     assert_int_equal(status()->oldest_ms, 0);
     assert_int_equal(load_restore_point(INT64_MAX, false), ERR_NOT_FOUND);
-    assert_non_null(strstr(history.message, "--allow-stale"));
+    assert_non_null(strstr(history.error.message, "--allow-stale"));
     int64_t back_ms = sim_wall_ms(cluster->sim);
     local_nodes_start_node(cluster, 2);
     run_ms(SETTLE_MS);

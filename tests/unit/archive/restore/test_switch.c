@@ -235,8 +235,7 @@ static void test_stop_during_switch_completes_at_next_start(void **state)
 static void switch_files(void *order)
 {
     struct staging staging;
-    char text[256];
-    (void)staging_open(host.env, "/nodes/1", *(struct rpc_restore *)order, &staging, text, sizeof text);
+    (void)staging_open(host.env, "/nodes/1", *(struct rpc_restore *)order, &staging, NULL);
 }
 
 static void test_power_loss_while_files_move_completes_at_next_start(void **state)
