@@ -103,8 +103,8 @@ static void test_declaring_again_compares_and_writes_nothing(void **state)
         0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "2s"}), .compared_count = 1)),
                      ERR_DEFINITION_DIFFERS);
-    assert_string_equal(call.error.message,
-                        "inequivalent setting 'ttl' for queue 'q' in vhost '/': its value is '1s'");
+    assert_string_equal(call.error.message, "queue 'q' in vhost '/' already exists with another 'ttl': its "
+                                            "value is '1s'; use that value, or another name");
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .must_be_new = true)), ERR_EXISTS);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .is_exclusive = true)), ERR_QUEUE_LOCKED);
     assert_int_equal(RUN(queue_alter, admin, "/", "q", SETTINGS({"ttl", "1s"}, {"rate", NULL})), 0);

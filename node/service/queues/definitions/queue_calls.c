@@ -404,9 +404,15 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     const char *value = queue_setting_shown(name, queue_setting_value(q->set, q->set_count, name));
     if (value == NULL)
         value = label_key(name) != NULL ? "" : queue_setting_find(name)->default_value;
+    if (value[0] == '\0')
+        return op_fail(op, ERR_DEFINITION_DIFFERS,
+                       "queue '%s' in vhost '%s' already exists without the setting '%s'; omit that setting, "
+                       "or use another name",
+                       op->name, op->vhost, name);
     rc = op_fail(op, ERR_DEFINITION_DIFFERS,
-                 "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%.*s'", name,
-                 op->name, op->vhost, queue_setting_logged_length(name, value), value);
+                 "queue '%s' in vhost '%s' already exists with another '%s': its value is '%.*s'; use that "
+                 "value, or another name",
+                 op->name, op->vhost, name, queue_setting_logged_length(name, value), value);
     return strcmp(name, "webhook-url") == 0 ? mark_as_secret(op, rc) : rc;
 }
 
