@@ -620,7 +620,9 @@ static int append_to_chain(struct partition *p, struct produce_req *req, const s
     if (header->base_offset == CHAIN_QUERY_IF_WRITABLE &&
         ((status = check_role(p, req)) != 0 || (status = check_space(p, req)) != 0))
         return status;
-    if (header->base_offset != end.offset)
+    req->has_chain_end = header->base_offset != end.offset;
+    req->chain_end = end;
+    if (req->has_chain_end)
         return report_gap_if_leader(
             p, req, produce_fail(req, ERR_CONFLICT, CHAIN_CONFLICT_FORMAT, end.offset, end.mark, end.ticket));
     if (end.offset < 0)

@@ -10,6 +10,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Where the records of a chained producer end. */
+struct chain_end {
+    int64_t offset, mark; /* Both are -1 if the chain has no record. */
+    uint64_t ticket;      /* Of the last producer that has tried to append at the correct offset, or 0. */
+};
+
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
 /* What a batch does, for the storage quota of its log's owner. */
@@ -48,6 +54,8 @@ struct produce_req {
     bool is_from_client;
     const char *user; /* NULL, or the user whose shares the producer uses. Valid until the callback. */
     struct chain_owner chain_owner;
+    bool has_chain_end; /* True if a chained batch has named another offset than that of `chain_end`. */
+    struct chain_end chain_end;
     bool is_copy;   /* The batch belongs to a migration (proto/kafka/migration.h). */
     uint32_t owner; /* For fair turns on the workers (env/decode_pool.h), or 0. */
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of

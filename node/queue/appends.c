@@ -37,6 +37,13 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
         result.base_offset = e->replica.proposed_end;
     if (status == ERR_QUEUE_FULL && a->topic.is_rejected)
         result.message = a->topic.screen.last_id;
+    Flotilla__ChainEnd end = FLOTILLA__CHAIN_END__INIT;
+    if (status == ERR_CONFLICT && a->req.has_chain_end) {
+        end.offset = a->req.chain_end.offset;
+        end.mark = a->req.chain_end.mark;
+        end.ticket = a->req.chain_end.ticket;
+        result.chain_end = &end;
+    }
     if (status == 0 || status == ERR_QUEUE_FULL) {
         const struct screening *s = &a->screening;
         result.verdicts = (ProtobufCBinaryData){s->verdicts.size, s->verdicts.data};

@@ -24,14 +24,9 @@
  * another error while the partition accepts no records. */
 #define CHAIN_QUERY             (-2)
 #define CHAIN_QUERY_IF_WRITABLE (-3)
-/* The message of ERR_CONFLICT, which rejects a batch that names another offset. The router parses it. */
+/* The message of ERR_CONFLICT, which rejects a batch that names another offset. */
 #define CHAIN_CONFLICT_FORMAT                                                                                \
     "the producer's last record has offset %" PRId64 ", mark %" PRId64 " and ticket %" PRIu64
-
-struct chain_end {
-    int64_t offset, mark; /* Both are -1 if the chain has no record. */
-    uint64_t ticket;      /* Of the last producer that has tried to append at the correct offset, or 0. */
-};
 
 static inline bool producer_is_chained(int64_t id)
 {

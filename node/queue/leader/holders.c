@@ -578,7 +578,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     inactivity_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    result->result.count = seek_epoch(q);
+    result->result.seek_epoch = seek_epoch(q);
     reconcile(q, h, attach, result);
     owner_choose(q);
     outputs_push(&q->leader->outputs, result);

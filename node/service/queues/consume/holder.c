@@ -577,7 +577,7 @@ static void on_attached(struct log_request *req, const Flotilla__QueueResult *re
             holder_withdraw_credit(h);
         h->was_attached = true;
         sm_move(&h->state, HOLDER_ATTACHED);
-        h->seek_epoch = result->count;
+        h->seek_epoch = result->seek_epoch;
         lose_leases(h, result->lost, result->n_lost, ERR_LEASE_LOST);
     }
 }

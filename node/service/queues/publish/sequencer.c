@@ -293,7 +293,7 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
 {
     (void)payload;
     struct sequencer *s = container_of(req, struct sequencer, request);
-    struct chain_end end;
+    const Flotilla__ChainEnd *end = result->chain_end;
     int status = result->error;
     int failure = log_client_failure(&s->client, req, status);
     /* After a retriable error, the client would reconnect and repeat its messages without end. */
@@ -301,9 +301,8 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
         failure = ERR_LIMIT_REACHED;
     if (status == 0)
         confirm_sent(s, result->base_offset);
-    else if (status == ERR_CONFLICT &&
-             sscanf(result->message, CHAIN_CONFLICT_FORMAT, &end.offset, &end.mark, &end.ticket) == 3)
-        handle_conflict(s, end);
+    else if (status == ERR_CONFLICT && end != NULL)
+        handle_conflict(s, (struct chain_end){end->offset, end->mark, end->ticket});
     else if (failure == 0 || status == ERR_UNKNOWN_QUEUE)
         log_client_retry(&s->client);
     else
