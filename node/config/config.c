@@ -119,7 +119,7 @@ static int parse_flag(struct settings_state *state, struct arguments *a, bool co
 {
     static const char origin[] = "the command line";
     char name[64];
-    const char *value;
+    const char *value = NULL;
     int rv = take_flag(a, name, sizeof(name), &value);
     if (rv != 0 || apply_switch(state->config, name, value))
         return rv;

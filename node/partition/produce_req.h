@@ -10,12 +10,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Where the records of a chained producer end. */
-struct chain_end {
-    int64_t offset, mark; /* Both are -1 if the chain has no record. */
-    uint64_t ticket;      /* Of the last producer that has tried to append at the correct offset, or 0. */
-};
-
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
 /* What a batch does, for the storage quota of its log's owner. */

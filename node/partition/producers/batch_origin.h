@@ -26,4 +26,10 @@ struct unacked_sequences {
     int32_t last;
 };
 
+/* Where the records of a chained producer end. */
+struct chain_end {
+    int64_t offset, mark; /* Both are -1 if the chain has no record. */
+    uint64_t ticket;      /* Of the last producer that has tried to append at the correct offset, or 0. */
+};
+
 #endif

@@ -5,7 +5,6 @@
 #include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "node/env/limit_table.h"
-#include "node/partition/produce_req.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/own_id.h"
 #include "node/partition/producers/producer_users.h"

@@ -108,7 +108,7 @@ static void continue_in(struct task_run *r, uint64_t delay_ns)
 static void set_error(struct task_run *r, int error, const char *message)
 {
     r->error = error;
-    snprintf(r->error_message, sizeof(r->error_message), "%s", message);
+    snprintf(r->error_message, sizeof(r->error_message), "%.*s", (int)sizeof(r->error_message) - 1, message);
 }
 
 /* The messages on their way to a deleted target return to the queue, where the task has passed them. */
