@@ -17,8 +17,8 @@
 #include "node/service/groups/lag.h"
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
+#include "node/service/partition_router.h"
 #include "node/service/queues/consume/stream_reader.h"
-#include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
 #include "proto/util/memory.h"
@@ -62,13 +62,13 @@ struct lag_watermark {
 struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
-    int64_t committed;           /* As in struct group_position. */
+    int64_t committed; /* As in struct group_position. */
     struct stall_watch stall;
     int64_t unsettled_start, unsettled; /* A share group's last known range. `unsettled` is -1 before that. */
-    uint64_t member;             /* As in struct position_owner. */
-    struct fetch_origin origin;  /* That of this member, over all earlier refreshes. */
-    bool is_partial;             /* True if the group has further positions that are omitted. */
-    struct lag_series *previous; /* Links the series of a group during its visit. */
+    uint64_t member;                    /* As in struct position_owner. */
+    struct fetch_origin origin;         /* That of this member, over all earlier refreshes. */
+    bool is_partial;                    /* True if the group has further positions that are omitted. */
+    struct lag_series *previous;        /* Links the series of a group during its visit. */
     char *group;
     uint64_t owner; /* As in struct partition_lag. */
     struct fair_hold share;
@@ -90,8 +90,9 @@ static struct lag_watermark *find_watermark(const struct consumer_lag *lag, stru
 /* Returns the partition's replica if this node would serve a request for it, and otherwise NULL. */
 static struct partition *find_led_replica(const struct service *s, uint64_t raft_group_id)
 {
-    return router_route(s, raft_group_id).kind == ROUTE_LOCAL ? broker_partition(s->broker, raft_group_id)
-                                                              : NULL;
+    return partition_router_route(s, raft_group_id).kind == ROUTE_LOCAL
+               ? broker_partition(s->broker, raft_group_id)
+               : NULL;
 }
 
 /* Finds the log start offset and the high watermark. A queue's range instead starts at its first unsettled

@@ -253,8 +253,8 @@ static bool gets_append_time(const struct partition *p, const struct produce_req
 }
 
 /* Returns true if an earlier batch was rejected and its callback has not run yet. The service layer may queue
- * and resubmit that batch (service/router.h), so later batches must neither overtake it nor fail with a
- * sequence gap. */
+ * and resubmit that batch (service/partition_router.h), so later batches must neither overtake it nor fail
+ * with a sequence gap. */
 static bool follows_rejected_batch(const struct partition *p)
 {
     return p->rejection_position > p->broker->responses_delivered;

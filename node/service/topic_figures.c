@@ -3,7 +3,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/partition/tiering.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 
 unsigned view_expected_in_sync(const struct partition_meta *partition)
 {
@@ -28,7 +28,7 @@ struct topic_health view_topic_health(const struct service *s, const struct topi
 bool view_led_replica(const struct service *s, const struct partition_meta *partition,
                       struct replica_view *view)
 {
-    return router_route(s, partition->raft_group_id).kind == ROUTE_LOCAL &&
+    return partition_router_route(s, partition->raft_group_id).kind == ROUTE_LOCAL &&
            view_local_replica(s, partition, view);
 }
 

@@ -6,7 +6,7 @@
  *
  * Invariant: an ordered waiter is not retried while an earlier waiter of its partition is still queued.
  *
- * This module only queues. The router (router.h) and leader_wait.h decide which calls wait, and for how
+ * This module only queues. partition_router.h and leader_wait.h decide which calls wait, and for how
  * long. */
 #ifndef SERVICE_WAIT_QUEUE_H
 #define SERVICE_WAIT_QUEUE_H

@@ -17,8 +17,8 @@
 #include "node/service/admin/admin_backup.h"
 #include "node/service/admin/control.h"
 #include "node/service/metadata_view.h"
+#include "node/service/partition_router.h"
 #include "node/service/removal/removal.h"
-#include "node/service/router.h"
 #include "node/service/subject_access.h"
 #include "node/session/access.h"
 #include "node/session/author.h"
@@ -325,7 +325,7 @@ static int check_deletion(const struct session *session, const struct topic_meta
     struct partition_id id = partition_id_of(topic->id, (uint32_t)d->partition);
     struct route route;
     struct partition *p;
-    int status = router_resolve(session, &id, access, LEADER_EPOCH_ANY, &route, &p);
+    int status = partition_router_resolve(session, &id, access, LEADER_EPOCH_ANY, &route, &p);
     if (status != 0)
         return route.kind == ROUTE_NO_LEADER && status == ERR_LEADER_NOT_AVAILABLE ? ERR_NOT_LEADER : status;
 

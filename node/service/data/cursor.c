@@ -6,7 +6,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/rpc/access_order.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/service.h"
 #include "node/session/access.h"
 #include "proto/error.h"
@@ -43,7 +43,7 @@ static void stop_watching(struct cursor *c)
 static void fail(struct cursor *c, int status)
 {
     stop_watching(c);
-    c->position.route = router_route(c->call.service, c->call.raft_group_id);
+    c->position.route = partition_router_route(c->call.service, c->call.raft_group_id);
     c->callbacks->failed(c->data, status);
 }
 
@@ -65,7 +65,7 @@ static int check_access(struct cursor *c)
 {
     if (env_sabotaged(c->call.service->env, SABOTAGE_REVOCATION_IGNORED))
         return 0;
-    return router_authorize(c->call.session, &c->call.id, &c->call.access);
+    return partition_router_authorize(c->call.session, &c->call.id, &c->call.access);
 }
 
 static void on_access_changed(struct access_observer *observer)
@@ -82,7 +82,7 @@ static void on_access_changed(struct access_observer *observer)
 
 static int start_watching(struct cursor *c)
 {
-    struct partition *partition = router_replica(&c->call);
+    struct partition *partition = partition_router_replica(&c->call);
     if (partition == NULL)
         return ERR_NOT_LEADER;
     int status = check_access(c); /* The observer would miss a change since the call was routed. */
@@ -94,7 +94,7 @@ static int start_watching(struct cursor *c)
         return ERR_OFFSET_OUT_OF_RANGE;
     status = partition_watch(partition, &c->watcher, on_watch);
     if (status != 0) {
-        c->call.route = router_route(c->call.service, c->call.raft_group_id);
+        c->call.route = partition_router_route(c->call.service, c->call.raft_group_id);
         return status;
     }
     c->partition = partition;
@@ -130,7 +130,7 @@ struct cursor *cursor_open(const struct session *session, struct partition_id id
     c->fetch.source.skips_bucket = true;
     c->opening = true;
     partition_call_init(&c->call, id);
-    router_start(&c->call, session, &ops);
+    partition_router_start(&c->call, session, &ops);
     return c;
 }
 
@@ -139,7 +139,7 @@ void cursor_close(struct cursor *c)
     c->closed = true;
     stop_watching(c);
     if (c->opening)
-        router_cancel(&c->call);
+        partition_router_cancel(&c->call);
     else if (c->reading)
         partition_fetch_cancel(&c->fetch);
     else

@@ -1,7 +1,7 @@
 /* Starts, delays and completes a fetch. fetch_pass.c reads the records. */
 #include "node/service/data/fetch_op.h"
 #include "node/service/data/fetch_origins.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -146,7 +146,7 @@ static void on_access_changed(struct access_observer *observer)
 {
     struct fetch_op *f = container_of(observer, struct fetch_op, observer);
     for (unsigned i = 0; f->session != NULL && i < f->call->partition_count; i++) {
-        if (router_authorize(f->session, &f->items[i].partition->id, &f->items[i].access) != 0) {
+        if (partition_router_authorize(f->session, &f->items[i].partition->id, &f->items[i].access) != 0) {
             service_fetch_expire(f->call);
             return;
         }
@@ -255,7 +255,7 @@ static void cancel(struct async *a)
     struct fetch_op *f = call->op;
     f->session = NULL;
     if (f->awaiting_leader)
-        router_cancel(&f->leader_wait);
+        partition_router_cancel(&f->leader_wait);
     fetch_pass_abort(f);
     service_fetch_expire(call);
 }
@@ -288,7 +288,7 @@ static void wait_for_leader(struct fetch_op *f)
     static const struct partition_call_ops ops = {.operation = ACL_READ, .done = on_leader_wait_done};
     f->awaiting_leader = true;
     partition_call_init(&f->leader_wait, f->call->partitions[0].id);
-    router_start(&f->leader_wait, f->session, &ops);
+    partition_router_start(&f->leader_wait, f->session, &ops);
 }
 
 size_t service_fetch_state_bytes(unsigned partition_count)

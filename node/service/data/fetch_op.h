@@ -87,8 +87,8 @@ void fetch_pass_abort(struct fetch_op *f);
 void fetch_drop_chunks(struct fetch_op *f);
 /* Moves the chunks of all partitions into one array, which the caller frees. */
 struct slice *fetch_take_chunks(struct fetch_op *f);
-/* Calls router_resolve for the item, and updates its route. Also returns 0 for a follower that may serve the
- * client. */
+/* Calls partition_router_resolve for the item, and updates its route. Also returns 0 for a follower that may
+ * serve the client. */
 int fetch_resolve(struct fetch_item *item, struct partition **partition);
 
 /* ---- fetch_offsets_topic.c ---- */

@@ -14,7 +14,7 @@
 #include "node/queue/log/batch_walk.h"
 #include "node/rpc/access_order.h"
 #include "node/service/data/fetch_op.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -108,7 +108,8 @@ int fetch_resolve(struct fetch_item *item, struct partition **partition)
 {
     struct fetch_partition *p = item->partition;
     const struct fetch_op *f = item->fetch;
-    int status = router_resolve(f->session, &p->id, &item->access, p->expected_epoch, &p->route, partition);
+    int status =
+        partition_router_resolve(f->session, &p->id, &item->access, p->expected_epoch, &p->route, partition);
     item->on_follower = status == ERR_NOT_LEADER && *partition != NULL &&
                         read_replica_serves(f->service, *partition, f->call->rack);
     if (!item->on_follower)
@@ -382,7 +383,7 @@ static void handle_read(struct fetch_read *read, int status)
 {
     struct fetch_item *item = read->item;
     struct log_read_req *result = &read->req.read;
-    int denial = router_authorize(item->fetch->session, &item->partition->id, &item->access);
+    int denial = partition_router_authorize(item->fetch->session, &item->partition->id, &item->access);
     if (status == 0 && read->is_translated)
         status = translate(read);
     if (status != 0) {

@@ -11,8 +11,8 @@
 #include "node/service/data/stream_execution.h"
 #include "node/service/data/stream_removal.h"
 #include "node/service/metadata_view.h"
+#include "node/service/partition_router.h"
 #include "node/service/relay.h"
-#include "node/service/router.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/backoff.h"
@@ -279,7 +279,7 @@ static int find_route(struct pending_query *p, struct route *route)
         return view_missing_error(s, ERR_UNKNOWN_TOPIC);
     memcpy(p->topic_id, topic->id, sizeof p->topic_id);
     p->request.topic_id = (ProtobufCBinaryData){sizeof p->topic_id, p->topic_id};
-    *route = router_route(s, topic->partitions[p->request.partition].raft_group_id);
+    *route = partition_router_route(s, topic->partitions[p->request.partition].raft_group_id);
     return route->kind == ROUTE_NO_LEADER ? ERR_LEADER_NOT_AVAILABLE : 0;
 }
 

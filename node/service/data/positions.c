@@ -6,7 +6,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/remote_call.h"
 #include "node/partition/skips.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -26,7 +26,7 @@ _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (i
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list_offset_call *call = req->data;
-    const struct partition *partition = router_replica(&call->partition);
+    const struct partition *partition = partition_router_replica(&call->partition);
     call->offset = req->offset;
     if (status == 0 && call->rewind > 0 && partition == NULL)
         status = ERR_NOT_LEADER;
@@ -36,7 +36,7 @@ static void on_listed(struct list_offset_req *req, int status)
     call->end_offset = req->end_offset;
     call->leader_epoch = req->leader_epoch;
     free(req);
-    router_finish(&call->partition, status);
+    partition_router_finish(&call->partition, status);
 }
 
 static void run_list(struct partition_call *base, struct partition *partition)
@@ -60,7 +60,7 @@ ASYNC_DEFINE_DELIVER(deliver_list, struct list_offset_call)
 
 static void cancel_list(struct async *a)
 {
-    router_cancel(&container_of(a, struct list_offset_call, async)->partition);
+    partition_router_cancel(&container_of(a, struct list_offset_call, async)->partition);
 }
 
 static const struct async_type list_type = {.deliver = deliver_list, .cancel = cancel_list};
@@ -72,7 +72,7 @@ void service_list_offset(const struct session *session, struct list_offset_call 
         .operation = ACL_DESCRIBE, .run = run_list, .done = list_done};
     async_begin(&call->async, &list_type, session->service->env);
     call->cb = cb;
-    router_start(&call->partition, session, &ops);
+    partition_router_start(&call->partition, session, &ops);
     async_submitted(&call->async);
 }
 
@@ -92,7 +92,7 @@ struct epoch_search {
     int64_t probe; /* The offset that is being read. */
     struct remote_call find;
     bool was_in_hole; /* The log knew of a hole at the probe before the read. */
-    bool has_block; /* True once the remote log has been asked for the block in which the epoch ends. */
+    bool has_block;   /* True once the remote log has been asked for the block in which the epoch ends. */
 };
 
 /* Reads do not return skips. An epoch includes its own skip, which a consumer may have passed. It ends before
@@ -100,12 +100,13 @@ struct epoch_search {
 static void end_search(struct epoch_search *search, int status)
 {
     search->call->end_offset = max_i64(search->from, search->end);
-    const struct partition *partition = status == 0 ? router_replica(&search->call->partition) : NULL;
+    const struct partition *partition =
+        status == 0 ? partition_router_replica(&search->call->partition) : NULL;
     if (partition != NULL)
         search->call->end_offset =
             min_i64(offset_set_skip(partition_skips(partition), search->call->end_offset),
                     partition_skip_after_epoch(partition, search->call->wanted_epoch));
-    router_finish_later(&search->call->partition, status);
+    partition_router_finish_later(&search->call->partition, status);
     free(search);
 }
 
@@ -168,7 +169,7 @@ static void find_block(struct epoch_search *search, struct partition *partition)
 /* The first batch on the disk is read first, so the bucket is needed only if the epoch ends there. */
 static void continue_search(struct epoch_search *search)
 {
-    struct partition *partition = router_replica(&search->call->partition);
+    struct partition *partition = partition_router_replica(&search->call->partition);
     /* The epochs of records that are given up are unknown, so those count as part of the wanted one. */
     const struct offset_set *lost = partition != NULL ? &partition_lost_offsets(partition)->given_up : NULL;
     if (lost != NULL)
@@ -205,7 +206,7 @@ static void on_batch_read(struct fetch_req *fetch, int status)
         status = narrow(search, &fetch->read);
     for (unsigned i = 0; i < fetch->read.n; i++)
         slice_unref(&fetch->read.slices[i]);
-    const struct partition *partition = router_replica(&search->call->partition);
+    const struct partition *partition = partition_router_replica(&search->call->partition);
     const bool is_unreadable = status == ERR_CORRUPT || status == ERR_REPLICA_FAILED;
     if (status == 0 || (is_unreadable && !search->was_in_hole && partition != NULL &&
                         partition_hole_from(partition, search->probe).first <= search->probe))
@@ -221,7 +222,7 @@ static void on_log_end_confirmed(struct list_offset_req *req, int status)
     call->epoch = is_current ? req->leader_epoch : -1;
     call->end_offset = is_current ? req->offset : -1;
     free(req);
-    router_finish(&call->partition, status);
+    partition_router_finish(&call->partition, status);
 }
 
 /* A loss raises the epochs too, and then only the settings show a migration. */
@@ -241,7 +242,7 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     if (call->wanted_epoch < 0) {
         call->epoch = -1;
         call->end_offset = -1;
-        router_finish_later(base, 0);
+        partition_router_finish_later(base, 0);
         return;
     }
     /* The consumer has this epoch from the source of a migration. Any end below its position would make it
@@ -249,7 +250,7 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     if (call->wanted_epoch < MIGRATION_FIRST_EPOCH && is_migrated(base)) {
         call->epoch = call->wanted_epoch;
         call->end_offset = INT64_MAX;
-        router_finish_later(base, 0);
+        partition_router_finish_later(base, 0);
         return;
     }
     /* A deposed leader knows neither later epochs nor where its own epoch ended. Its response would make a
@@ -283,7 +284,7 @@ ASYNC_DEFINE_DELIVER(deliver_epoch, struct epoch_end_call)
 
 static void cancel_epoch(struct async *a)
 {
-    router_cancel(&container_of(a, struct epoch_end_call, async)->partition);
+    partition_router_cancel(&container_of(a, struct epoch_end_call, async)->partition);
 }
 
 static const struct async_type epoch_type = {.deliver = deliver_epoch, .cancel = cancel_epoch};
@@ -295,6 +296,6 @@ void service_find_epoch_end(const struct session *session, struct epoch_end_call
         .operation = ACL_DESCRIBE, .run = run_epoch, .done = epoch_done};
     async_begin(&call->async, &epoch_type, session->service->env);
     call->cb = cb;
-    router_start(&call->partition, session, &ops);
+    partition_router_start(&call->partition, session, &ops);
     async_submitted(&call->async);
 }

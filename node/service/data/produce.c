@@ -7,7 +7,7 @@
 #include "node/queue/runtime.h"
 #include "node/service/data/admission.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/service.h"
 #include "node/session/creators.h"
@@ -35,7 +35,7 @@ static void on_produced(struct produce_req *req, int status)
                       : NULL;
     call->rejection = status;
     call->rejection_message = violation != NULL ? violation : req->message;
-    router_retry_or_finish(&call->partition, status);
+    partition_router_retry_or_finish(&call->partition, status);
     if (check != NULL)
         contract_batch_destroy(check);
 }
@@ -73,11 +73,11 @@ static void run(struct partition_call *base, struct partition *partition)
     if (status == 0 && call->is_copy)
         status = authorize(base->session, ACL_ALTER_CONFIGS, ACL_TOPIC, partition_topic(partition));
     if (status != 0) {
-        router_finish_later(base, status);
+        partition_router_finish_later(base, status);
         return;
     }
     if (!queue_runtime_takes_messages(base->service->queue_runtime, partition_group_id(partition)) &&
-        router_delay(base, COMPLETION_WAIT_MS))
+        partition_router_delay(base, COMPLETION_WAIT_MS))
         return;
     call->req.earlier = call->earlier;
     call->req.transactional_id = call->own_id;
@@ -95,7 +95,7 @@ static void done(struct partition_call *base, int status)
 {
     struct produce_call *call = container_of(base, struct produce_call, partition);
     if (status == 0) {
-        const struct partition *partition = router_replica(base);
+        const struct partition *partition = partition_router_replica(base);
         call->base_offset = call->req.base_offset;
         call->log_append_time_ms = call->req.log_append_time_ms;
         call->log_start_offset = partition != NULL ? partition_start_offset(partition) : -1;
@@ -116,7 +116,7 @@ ASYNC_DEFINE_DELIVER(deliver_produce, struct produce_call)
 
 static void cancel_produce(struct async *a)
 {
-    router_cancel(&container_of(a, struct produce_call, async)->partition);
+    partition_router_cancel(&container_of(a, struct produce_call, async)->partition);
 }
 
 static const struct async_type produce_type = {.deliver = deliver_produce, .cancel = cancel_produce};
@@ -131,7 +131,7 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
     call->rejection = 0;
     call->record_error_count = 0;
     call->own_id = call->transactional_id != NULL ? memory_strdup(call->transactional_id) : NULL;
-    router_start(&call->partition, session, &ops);
+    partition_router_start(&call->partition, session, &ops);
     async_submitted(&call->async);
     return session_charge(session, QUOTA_PRODUCE, call->quota_bytes);
 }

@@ -1,14 +1,14 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
-#include "node/env/sabotage.h"
 #include "node/env/decode_pool.h"
+#include "node/env/sabotage.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/record_copy.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/schemas/text_search.h"
 #include "node/service/service.h"
 #include "proto/error.h"
@@ -337,7 +337,7 @@ static void on_range_found(struct list_offset_call *lookup, int status)
 {
     struct search_op *op = lookup->data;
     const struct search_step *step = op->step;
-    const struct partition *partition = status == 0 ? router_replica(&lookup->partition) : NULL;
+    const struct partition *partition = status == 0 ? partition_router_replica(&lookup->partition) : NULL;
     if (partition != NULL) {
         offset_set_copy(&op->skips, partition_skips(partition));
         OFFSET_SET_FOR_EACH (run, partition_known_hidden(partition), 0, INT64_MAX)

@@ -3,7 +3,7 @@
 #include "node/env/decode_pool.h"
 #include "node/rpc/access_order.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/session/access.h"
 #include "node/session/pools.h"
 #include "proto/batch.h"
@@ -29,7 +29,7 @@ struct stream_execution {
     struct decode_job job;
     struct slice batch;
     struct fair_hold memory; /* Of `batch` and `record`, while a worker decodes. */
-    struct bytes record; /* As a batch of its own. */
+    struct bytes record;     /* As a batch of its own. */
     Flotilla__Query__Response response;
     Flotilla__Query__StreamResponse stream;
 };
@@ -173,7 +173,7 @@ static int start(struct stream_execution *e, const struct partition_id *id,
     struct topic_access access = {.operation = stream_action_right(e->action)};
     struct route route;
     struct partition *partition;
-    int status = router_resolve(e->session, id, &access, LEADER_EPOCH_ANY, &route, &partition);
+    int status = partition_router_resolve(e->session, id, &access, LEADER_EPOCH_ANY, &route, &partition);
     if (status != 0)
         return status;
     if (access.operation == ACL_READ && rpc_access_is_behind(e->session->service->rpc))

@@ -6,7 +6,7 @@
 #include "node/service/groups/share_groups.h"
 #include "node/service/groups/share_offsets.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/session/creators.h"
 #include "node/transaction/transaction_view.h"
 #include "proto/error.h"
@@ -184,7 +184,7 @@ static bool admit_move_back(struct group_req *base)
 {
     enum { END_OF_INPUT_WAIT_MS = 2 }; /* The end of the input is reported by the read after the request. */
     if (!base->session->is_leaving)
-        return !router_delay(&base->call, END_OF_INPUT_WAIT_MS);
+        return !partition_router_delay(&base->call, END_OF_INPUT_WAIT_MS);
     async_explain_text(&base->async, "a commit cannot move an offset back after its client has disconnected");
     group_req_finish(base, ERR_CANCELED);
     return false;

@@ -9,7 +9,7 @@
 #include "node/service/groups/group_fair_share.h"
 #include "node/service/groups/share_groups.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -76,7 +76,7 @@ static void on_routed_call_done(struct partition_call *call, int status)
 
 void group_req_finish(struct group_req *req, int status)
 {
-    router_finish(&req->call, status);
+    partition_router_finish(&req->call, status);
 }
 
 void group_req_responded(void *data, void *request, int status, const char *message, int64_t epoch)
@@ -186,7 +186,7 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     struct group_coordinator *coordinator = coordinator_of(partition);
     if (coordinator == NULL || coordinator_is_converting(coordinator, req->group)) {
         /* The coordinator starts shortly after the election, and a conversion takes one commit. */
-        router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE);
+        partition_router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE);
         return;
     }
     if (req->op->creates_group && share_group_exists(req->service, req->group)) {
@@ -227,7 +227,7 @@ static void route(struct group_req *req)
     req->is_routed = true;
     partition_call_init(
         &req->call, partition_id_of(topic->id, offsets_partition_for(req->group, topic->partition_count)));
-    router_start(&req->call, req->session, &routed_ops);
+    partition_router_start(&req->call, req->session, &routed_ops);
 }
 
 static void on_start_task(struct env_task *task)
@@ -253,7 +253,7 @@ static void cancel(struct async *a)
         async_complete_later(a, ERR_CANCELED);
         return;
     }
-    (void)router_cancel(&req->call);
+    (void)partition_router_cancel(&req->call);
     if (req->waits_at_coordinator)
         stop_wait(req, ERR_CANCELED);
 }

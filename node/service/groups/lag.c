@@ -6,7 +6,7 @@
 #include "node/partition/removal.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
@@ -71,7 +71,7 @@ static void on_read(struct fetch_req *fetch, int status)
 {
     struct age_lookup *lookup = container_of(fetch, struct age_lookup, fetch);
     struct lag_call *call = lookup->call;
-    struct partition *partition = router_replica(&call->partition);
+    struct partition *partition = partition_router_replica(&call->partition);
     if (fetch->read.n > 0) {
         int64_t time_ms = batch_time_ms(fetch->read.slices[0]);
         set_age(call, time_ms);
@@ -86,7 +86,7 @@ static void on_read(struct fetch_req *fetch, int status)
     for (unsigned i = 0; i < fetch->read.n; i++)
         slice_unref(&fetch->read.slices[i]);
     free(lookup);
-    router_finish(&call->partition, 0);
+    partition_router_finish(&call->partition, 0);
 }
 
 static void run(struct partition_call *base, struct partition *partition)
@@ -105,7 +105,7 @@ static void run(struct partition_call *base, struct partition *partition)
     if (is_known)
         set_age(call, time_ms);
     if (call->lag == 0 || is_known || !call->may_read) {
-        router_finish_later(base, 0);
+        partition_router_finish_later(base, 0);
         return;
     }
     struct age_lookup *lookup = memory_zalloc(sizeof(*lookup));
@@ -126,7 +126,7 @@ ASYNC_DEFINE_DELIVER(deliver_lag, struct lag_call)
 
 static void cancel_lag(struct async *a)
 {
-    router_cancel(&container_of(a, struct lag_call, async)->partition);
+    partition_router_cancel(&container_of(a, struct lag_call, async)->partition);
 }
 
 static const struct async_type lag_type = {.deliver = deliver_lag, .cancel = cancel_lag};
@@ -137,6 +137,6 @@ void service_measure_lag(const struct session *session, struct lag_call *call,
     static const struct partition_call_ops ops = {.operation = ACL_DESCRIBE, .run = run, .done = done};
     async_begin(&call->async, &lag_type, session->service->env);
     call->cb = cb;
-    router_start(&call->partition, session, &ops);
+    partition_router_start(&call->partition, session, &ops);
     async_submitted(&call->async);
 }

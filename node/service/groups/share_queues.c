@@ -3,8 +3,8 @@
 #include "node/partition/partition.h"
 #include "node/service/groups/share_settings.h"
 #include "node/service/metadata_view.h"
+#include "node/service/partition_router.h"
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/queue/profile.h"
 #include <stdio.h>
@@ -39,7 +39,7 @@ int share_queue_resolve(const struct session *session, const char *group, const 
                         struct topic_access *access, struct route *route, const struct queue_meta **q)
 {
     struct partition *replica;
-    int status = router_resolve(session, id, access, LEADER_EPOCH_ANY, route, &replica);
+    int status = partition_router_resolve(session, id, access, LEADER_EPOCH_ANY, route, &replica);
     *q = status == 0 ? share_queue(session->service, group, partition_topic(replica)) : NULL;
     return status;
 }

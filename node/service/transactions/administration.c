@@ -19,22 +19,22 @@
 static void on_confirmed(struct read_index_req *read, int status)
 {
     struct transaction_op *op = container_of(read, struct transaction_op, read);
-    const struct transaction_coordinator *c = transaction_coordinator_of(router_replica(&op->call));
+    const struct transaction_coordinator *c = transaction_coordinator_of(partition_router_replica(&op->call));
     struct transaction_view view;
     if (status != 0 || c == NULL) {
-        router_retry_or_finish(&op->call, ERR_NOT_LEADER);
+        partition_router_retry_or_finish(&op->call, ERR_NOT_LEADER);
         return;
     }
     bool exists = transaction_coordinator_view(c, op->req->transactional_id, &view);
     op->req->view = exists ? &view : NULL;
-    router_finish(&op->call, exists ? 0 : ERR_UNKNOWN_TRANSACTION);
+    partition_router_finish(&op->call, exists ? 0 : ERR_UNKNOWN_TRANSACTION);
 }
 
 static void run_describe(struct transaction_op *op, struct partition *partition)
 {
     int status = raft_group_read_index(partition_group(partition), &op->read, on_confirmed);
     if (status != 0)
-        router_finish_later(&op->call, status);
+        partition_router_finish_later(&op->call, status);
 }
 
 void transaction_describe(const struct session *session, struct transaction_req *req, transaction_cb cb)
@@ -190,7 +190,7 @@ int transaction_each_producer(const struct session *session, const struct partit
     struct topic_access access = {.operation = ACL_READ};
     struct route route;
     struct partition *p;
-    int status = router_resolve(session, partition, &access, LEADER_EPOCH_ANY, &route, &p);
+    int status = partition_router_resolve(session, partition, &access, LEADER_EPOCH_ANY, &route, &p);
     if (status == 0)
         partition_each_producer(p, each, data);
     return status;
@@ -224,7 +224,7 @@ static int authorize_forced_abort(struct partition_call *call)
 
 static void on_forced(struct marker_req *marker, int status)
 {
-    router_finish(&container_of(marker, struct transaction_op, marker)->call, status);
+    partition_router_finish(&container_of(marker, struct transaction_op, marker)->call, status);
 }
 
 static void run_forced_abort(struct partition_call *call, struct partition *partition)
@@ -250,6 +250,6 @@ void transaction_force_abort(const struct session *session, struct transaction_r
     struct transaction_op *op = transaction_op_create(session, req, cb);
     partition_call_init(&op->call, *partition);
     op->is_routed = true;
-    router_start(&op->call, session, &ops);
+    partition_router_start(&op->call, session, &ops);
     async_submitted(&req->async);
 }

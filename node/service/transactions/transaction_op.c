@@ -50,8 +50,9 @@ static void cancel(struct async *a)
     if (env_timer_running(&op->topic_poll)) {
         env_timer_stop(op->service->env, &op->topic_poll);
         transaction_op_fail(op, ERR_CANCELED, NULL);
-    } else if (op->is_routed && !router_cancel(&op->call) && coordinator_req_try_stop(&op->request)) {
-        router_finish_later(&op->call, ERR_CANCELED);
+    } else if (op->is_routed && !partition_router_cancel(&op->call) &&
+               coordinator_req_try_stop(&op->request)) {
+        partition_router_finish_later(&op->call, ERR_CANCELED);
     }
 }
 
@@ -109,7 +110,7 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     struct transaction_op *op = container_of(call, struct transaction_op, call);
     /* The client may have repeated the request on another coordinator, and begun its next transaction. */
     if (op->session->is_leaving)
-        router_finish_later(call, ERR_CANCELED);
+        partition_router_finish_later(call, ERR_CANCELED);
     else
         op->run(op, partition);
 }
@@ -135,7 +136,7 @@ static void route(struct transaction_op *op)
     partition_call_init(&op->call,
                         partition_id_of(transaction_runtime_topic(s->transaction_runtime)->id, index));
     op->is_routed = true;
-    router_start(&op->call, op->session, &routed_ops);
+    partition_router_start(&op->call, op->session, &routed_ops);
 }
 
 static void on_topic_poll(struct env_timer *timer)
@@ -167,13 +168,13 @@ static void on_result(struct coordinator_req *request, int status)
         op->req->producer_id = request->result.producer.id;
         op->req->producer_epoch = request->result.producer.epoch;
     }
-    router_retry_or_finish(&op->call, status);
+    partition_router_retry_or_finish(&op->call, status);
 }
 
 static void on_not_started(struct env_task *task)
 {
     struct transaction_op *op = container_of(task, struct transaction_op, retry);
-    router_retry_or_finish(&op->call, ERR_LEADER_NOT_AVAILABLE);
+    partition_router_retry_or_finish(&op->call, ERR_LEADER_NOT_AVAILABLE);
 }
 
 static bool id_exists(const void *coordinator, const void *id, size_t size)
@@ -250,7 +251,7 @@ void transaction_op_submit(struct transaction_op *op, struct partition *partitio
                                  "max-open-transactions"
                                : "the user has its share of the limit transactional_ids; reuse ids, or raise "
                                  "max-transactional-ids");
-        router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
+        partition_router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
         return;
     }
     if (c != NULL)

@@ -3,7 +3,7 @@
 #define SERVICE_TRANSACTIONS_TRANSACTION_OP_H
 
 #include "node/partition/transactions.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "node/service/transactions/transactions.h"
 #include "node/transaction/coordinator.h"
 

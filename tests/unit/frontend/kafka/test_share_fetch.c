@@ -6,7 +6,7 @@
 #include "node/env/limit_usage.h"
 #include "node/frontend/kafka/share/share_call.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
+#include "node/service/partition_router.h"
 #include "proto/kafka/errors.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
@@ -229,7 +229,7 @@ static enum route_kind route_at(unsigned node)
 {
     const struct service *s = &cluster->nodes[node % LOCAL_NODES_MAX]->service;
     const struct metadata *m = view_metadata(s);
-    return router_route(s, queue_log_id(m, metadata_queue_by_id(m, queue_id), 0)).kind;
+    return partition_router_route(s, queue_log_id(m, metadata_queue_by_id(m, queue_id), 0)).kind;
 }
 
 static void rejoin_after_election(void)

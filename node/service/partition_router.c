@@ -1,8 +1,8 @@
-/* Resolves partitions, and runs, queues and cancels the calls to them; see router.h. */
+/* Resolves partitions, and runs, queues and cancels the calls to them; see partition_router.h. */
+#include "node/service/partition_router.h"
 #include "node/base/assert.h"
 #include "node/partition/partition.h"
 #include "node/service/metadata_view.h"
-#include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <string.h>
@@ -61,8 +61,8 @@ static int authorize_topic(const struct session *session, const struct partition
     return authorize_again(session, &access->decision, access->operation, ACL_TOPIC, topic->name);
 }
 
-int router_authorize(const struct session *session, const struct partition_id *id,
-                     struct topic_access *access)
+int partition_router_authorize(const struct session *session, const struct partition_id *id,
+                               struct topic_access *access)
 {
     if (!authorize_is_enforced(session->sessions))
         return 0;
@@ -88,8 +88,9 @@ static int locate(const struct service *s, const struct topic_meta *topic, uint3
     return status;
 }
 
-int router_resolve(const struct session *session, const struct partition_id *id, struct topic_access *access,
-                   int32_t expected_epoch, struct route *route, struct partition **partition)
+int partition_router_resolve(const struct session *session, const struct partition_id *id,
+                             struct topic_access *access, int32_t expected_epoch, struct route *route,
+                             struct partition **partition)
 {
     const struct topic_meta *topic = find_topic(session->service, id);
     int denial = authorize_topic(session, id, topic, access);
@@ -98,7 +99,7 @@ int router_resolve(const struct session *session, const struct partition_id *id,
     return locate(session->service, topic, id->index, expected_epoch, route, partition);
 }
 
-struct route router_route(const struct service *s, uint64_t raft_group_id)
+struct route partition_router_route(const struct service *s, uint64_t raft_group_id)
 {
     struct route route;
     struct partition *partition;
@@ -113,7 +114,7 @@ void partition_call_init(struct partition_call *call, struct partition_id id)
     *call = (struct partition_call){.id = id, .expected_epoch = LEADER_EPOCH_ANY, .may_wait = true};
 }
 
-struct partition *router_replica(const struct partition_call *call)
+struct partition *partition_router_replica(const struct partition_call *call)
 {
     return call->session != NULL ? broker_partition(call->service->broker, call->raft_group_id) : NULL;
 }
@@ -124,7 +125,7 @@ static void on_finish_task(struct env_task *task)
     call->ops->done(call, call->status);
 }
 
-void router_finish_later(struct partition_call *call, int status)
+void partition_router_finish_later(struct partition_call *call, int status)
 {
     call->status = status;
     env_defer(call->service->env, &call->task, on_finish_task);
@@ -134,10 +135,10 @@ void router_finish_later(struct partition_call *call, int status)
 static void update_route(struct partition_call *call, int status)
 {
     if (status != 0 && call->session != NULL && !call->service->is_stopped)
-        call->route = router_route(call->service, call->raft_group_id);
+        call->route = partition_router_route(call->service, call->raft_group_id);
 }
 
-void router_finish(struct partition_call *call, int status)
+void partition_router_finish(struct partition_call *call, int status)
 {
     update_route(call, status);
     call->ops->done(call, status);
@@ -160,7 +161,7 @@ static void enqueue(struct partition_call *call, int reason)
     wait_queue_add(&call->service->waits, &call->waiter, call->raft_group_id);
 }
 
-void router_retry_or_finish(struct partition_call *call, int status)
+void partition_router_retry_or_finish(struct partition_call *call, int status)
 {
     update_route(call, status);
     if (waiting_helps(call, status))
@@ -169,7 +170,7 @@ void router_retry_or_finish(struct partition_call *call, int status)
         call->ops->done(call, status);
 }
 
-bool router_delay(struct partition_call *call, uint64_t ms)
+bool partition_router_delay(struct partition_call *call, uint64_t ms)
 {
     if (call->service->draining || !waiter_is_within(&call->service->waits, &call->waiter, ms))
         return false;
@@ -182,8 +183,8 @@ static int resolve_call(struct partition_call *call, struct partition **partitio
     if (call->service->is_stopped)
         return no_route(ERR_SHUTTING_DOWN, &call->route, partition);
     if (call->ops->authorize == NULL)
-        return router_resolve(call->session, &call->id, &call->access, call->expected_epoch, &call->route,
-                              partition);
+        return partition_router_resolve(call->session, &call->id, &call->access, call->expected_epoch,
+                                        &call->route, partition);
     int denial = call->ops->authorize(call);
     if (denial != 0)
         return no_route(denial, &call->route, partition);
@@ -196,7 +197,7 @@ static void attempt(struct partition_call *call)
     struct partition *partition;
     int status = resolve_call(call, &partition);
     if (partition == NULL) {
-        router_finish_later(call, status);
+        partition_router_finish_later(call, status);
         return;
     }
     call->raft_group_id = partition_group_id(partition);
@@ -207,7 +208,7 @@ static void attempt(struct partition_call *call)
     else if (waiting_helps(call, status))
         enqueue(call, status);
     else
-        router_finish_later(call, status);
+        partition_router_finish_later(call, status);
 }
 
 static void on_retry(struct waiter *w)
@@ -215,8 +216,8 @@ static void on_retry(struct waiter *w)
     attempt(container_of(w, struct partition_call, waiter));
 }
 
-void router_start(struct partition_call *call, const struct session *session,
-                  const struct partition_call_ops *ops)
+void partition_router_start(struct partition_call *call, const struct session *session,
+                            const struct partition_call_ops *ops)
 {
     ASSERT((ops->operation != 0) != (ops->authorize != NULL));
     call->ops = ops;
@@ -232,12 +233,12 @@ bool partition_call_is_waiting(const struct partition_call *call)
     return waiter_is_queued(&call->waiter);
 }
 
-bool router_cancel(struct partition_call *call)
+bool partition_router_cancel(struct partition_call *call)
 {
     call->session = NULL;
     if (!waiter_is_queued(&call->waiter))
         return false;
     wait_queue_remove(&call->waiter);
-    router_finish_later(call, call->status);
+    partition_router_finish_later(call, call->status);
     return true;
 }
