@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 allowed=(
     # These count the values, or charge the memory.
-    'api/definitions/rabbitmq_read' 'frontend/(common/api/router|http/auth|native/call)'
+    'api/definitions/rabbitmq_read' 'frontend/(common/api/operation_match|http/auth|native/call)'
     'frontend/(nats/(handshake|jetstream/requests/request)|sqs/(call/input|sns/publish))'
     # These limit the size of the text, and release the result before they wait.
     'api/definitions/file_read' 'frontend/nats/jetstream/consumers/wire' 'security/(access_policy|jwt)'

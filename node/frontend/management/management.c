@@ -1,6 +1,6 @@
 /* The dialect of the management API: its table of routes, and RabbitMQ's format of errors. */
 #include "node/frontend/management/management.h"
-#include "node/frontend/common/api/router.h"
+#include "node/frontend/common/api/operation_match.h"
 #include "node/frontend/management/routes.h"
 #include <fnmatch.h>
 #include <stdlib.h>

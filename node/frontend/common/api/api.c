@@ -6,8 +6,8 @@
 #include "node/config/config.h"
 #include "node/env/limit_usage.h"
 #include "node/frontend/common/api/json_count.h"
+#include "node/frontend/common/api/operation_match.h"
 #include "node/frontend/common/api/origin.h"
-#include "node/frontend/common/api/router.h"
 #include "node/service/metadata_view.h"
 #include "node/session/pools.h"
 #include "proto/util/memory.h"
@@ -396,8 +396,8 @@ static const char *take_shares(struct api_request *r, const struct http_request 
                : NULL;
 }
 
-/* Returns false if parsing would exceed the user's share. The router parses neither a document nor a body
- * with too many values. */
+/* Returns false if parsing would exceed the user's share. operation_match.c parses neither a document nor a
+ * body with too many values. */
 static bool take_parsed(struct api_request *r, const struct bytes *body)
 {
     return schema_find(r->operation->body, ARGUMENT_TEXT) != NULL ||

@@ -1,7 +1,7 @@
 /* The HTTP API: the paths under /v1/ and their description at /openapi.json (docs/reference/http-api.md,
  * docs/decisions/0082-the-http-api-is-a-table.md).
  *
- *   request --> origin.c --> router.c --> login --> schema.c --> shares --> operation --> JSON
+ *   request --> origin.c --> operation_match.c --> login --> schema.c --> shares --> operation --> JSON
  *
  * All functions run on the event loop. */
 #ifndef FRONTEND_COMMON_API_API_H

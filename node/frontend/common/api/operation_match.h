@@ -1,6 +1,6 @@
 /* Finds the operation for an HTTP request, and collects its arguments. */
-#ifndef FRONTEND_COMMON_API_ROUTER_H
-#define FRONTEND_COMMON_API_ROUTER_H
+#ifndef FRONTEND_COMMON_API_OPERATION_MATCH_H
+#define FRONTEND_COMMON_API_OPERATION_MATCH_H
 
 #include "node/frontend/common/api/dialect.h"
 

@@ -1,5 +1,5 @@
-/* Matches paths, and parses parameters and bodies; see router.h. */
-#include "node/frontend/common/api/router.h"
+/* Matches paths, and parses parameters and bodies; see operation_match.h. */
+#include "node/frontend/common/api/operation_match.h"
 #include "node/api/operations.h"
 #include "node/frontend/common/api/json_count.h"
 #include "node/frontend/common/http/trace_context.h"
