@@ -5,7 +5,7 @@
 #include "node/api/definitions/job.h"
 #include "node/api/operations.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/config/config.h"
 #include "node/monitor/monitor.h"
 #include "node/service/admin/admin.h"

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_ARCHIVE_CHANGES_H
 #define CLUSTER_ARCHIVE_CHANGES_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 
 struct cluster;

@@ -5,8 +5,8 @@
  * call may only use a request that was sent after it, so calls that arrive during a request share the next
  * one. */
 #include "node/cluster/internal.h"
-#include "node/cluster/peer_wait.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/routing/peer_wait.h"
 #include "proto/error.h"
 #include "proto/schema/metadata.pb-c.h"
 #include <stdio.h>

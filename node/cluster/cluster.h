@@ -13,8 +13,8 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
-#include "node/cluster/cluster_op.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/cluster_op.h"
+#include "node/cluster/common/problems.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/config/config.h"

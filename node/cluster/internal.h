@@ -8,18 +8,18 @@
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
+#include "node/base/retry.h"
 #include "node/base/state_machine.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
+#include "node/cluster/controller/metadata_members.h"
 #include "node/cluster/metadata/metadata_log.h"
-#include "node/cluster/moves/replica_mover.h"
 #include "node/cluster/nodes/cores.h"
-#include "node/cluster/nodes/disk_check.h"
 #include "node/cluster/nodes/leave_internal.h"
-#include "node/cluster/nodes/metadata_members.h"
-#include "node/cluster/nodes/peers.h"
-#include "node/cluster/retry.h"
-#include "node/cluster/role.h"
+#include "node/cluster/peers/disk_check.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/replicas/replica_mover.h"
+#include "node/cluster/role/role.h"
 #include "node/cluster/session_key.h"
 #include "node/cluster/upgrade/upgrade.h"
 #include "node/security/fair_pool.h"
@@ -245,7 +245,7 @@ struct readiness {
 
 enum { SERVED_GAPS_MAX = 64 };
 
-/* See cluster/clock/served_time.h. Times other than readings are those of env_now_ms. */
+/* See cluster/served_time.h. Times other than readings are those of env_now_ms. */
 struct served_stopwatch {
     struct env_timer timer;
     uint64_t reading_ms;

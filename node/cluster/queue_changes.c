@@ -2,7 +2,7 @@
  * queue_batches.c sends them. */
 #include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
-#include "node/cluster/clock/served_time.h"
+#include "node/cluster/served_time.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/policies.h"

@@ -23,7 +23,7 @@
 struct groups;
 struct group_coordinator;
 
-/* What node/cluster/role.h reports. A zeroed struct stands for a primary that has never been restored. */
+/* What node/cluster/role/role.h reports. A zeroed struct stands for a primary that has never been restored. */
 struct groups_role {
     bool rejects_writes;
     bool suspends_expiry;

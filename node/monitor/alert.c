@@ -1,7 +1,7 @@
 /* Defines the rules of the alerts; see alert.h. */
 #include "node/monitor/alert.h"
 #include "node/base/metrics.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -101,7 +101,7 @@ static const struct alert_rule rules[] = {
     {"peer_messages_corrupt", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/troubleshoot.md#report-a-bug",
      "Check the memory and the network cards of the nodes, and that only nodes can reach the peer port."},
 
-    /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
+    /* The problems of cluster/common/problems.h, which has their advice. The first four are normal for a short time.
      */
     {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/nodes.md#add-a-node", NULL},

@@ -1,6 +1,6 @@
 /* Builds this node's status report; see status_report.h. */
 #include "node/monitor/status_report.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/config/config.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/monitor/monitor.h"

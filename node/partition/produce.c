@@ -6,7 +6,7 @@
 #include "node/partition/producers/own_id.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_users.h"

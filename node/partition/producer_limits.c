@@ -7,7 +7,7 @@
  * The nodes' own producers are part of a replica's memory, and have only a limit for each partition. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"

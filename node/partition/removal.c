@@ -2,7 +2,7 @@
 #include "node/partition/removal.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"

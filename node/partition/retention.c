@@ -18,7 +18,7 @@
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/units.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/consensus/recovery/full_follower.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"

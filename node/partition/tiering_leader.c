@@ -1,6 +1,6 @@
 /* The leader's decisions: what to upload, to evict and to trim. Each step decides anew from the replicated
  * state, so a failed or forgotten operation needs no cleanup except by the sweep. */
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/tiering_work.h"

@@ -1,5 +1,5 @@
 /* Verifies a producer's claim before its transaction opens in the partition (see verification.h). */
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"

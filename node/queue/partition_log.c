@@ -5,7 +5,7 @@
 #include "node/queue/partition_log.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/leadership.h"
+#include "node/cluster/replicas/leadership.h"
 #include "node/env/sabotage.h"
 #include "node/partition/abort_set.h"
 #include "node/partition/cleaner/cleaner.h"

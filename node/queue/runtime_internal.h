@@ -9,7 +9,7 @@
 
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/queue/log/memory_log.h"
 #include "node/queue/partition_log.h"

@@ -14,7 +14,7 @@
 #ifndef SERVICE_METADATA_VIEW_H
 #define SERVICE_METADATA_VIEW_H
 
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/partition/cleaner/cleaner_view.h"

@@ -2,7 +2,7 @@
  * the time for which the node itself was frozen does not use them up. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/service/name_gate.h"
 #include "node/service/service.h"

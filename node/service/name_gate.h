@@ -15,7 +15,7 @@
 #ifndef SERVICE_NAME_GATE_H
 #define SERVICE_NAME_GATE_H
 
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 
 struct service;
 

@@ -1,9 +1,9 @@
 /* Starts and stops a partition's coordinator, expires its idle ids, and shows its state. */
 #include "node/transaction/internal.h"
 
-#include "node/cluster/clock/served_time.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/served_time.h"
 #include "node/env/limit_usage.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

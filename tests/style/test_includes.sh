@@ -12,8 +12,8 @@ frontend_headers=(
     node/archive/catalog/staleness.h
     node/archive/catalog/timeline.h
     node/archive/restore/restore_view.h
-    node/cluster/cluster_op.h
-    node/cluster/health.h
+    node/cluster/common/cluster_op.h
+    node/cluster/common/problems.h
     node/cluster/metadata/archive/clone_job.h
     node/cluster/metadata/changes.h
     node/cluster/metadata/defaults.h
@@ -28,11 +28,11 @@ frontend_headers=(
     node/cluster/nodes/departure.h
     node/cluster/nodes/stop_check.h
     node/cluster/recovery/report.h
-    node/cluster/routing_lease.h
+    node/cluster/routing/routing_lease.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
     node/cluster/metadata/topic_subjects.h
-    node/cluster/moves/partition_change.h
+    node/cluster/operations/partition_change.h
     node/coordinator/group/classic_messages.h
     node/coordinator/native/engine_poll.h
     node/coordinator/native/engine_push.h

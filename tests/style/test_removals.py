@@ -12,7 +12,7 @@ REMOVAL, METADATA = "service/removal/", "cluster/metadata/"
 RULES = {
     r"cluster_(delete_(queue|topic|session_queues|records|exchange)|remove_binding|clean_up_queue)\b": [REMOVAL + "removal.c"],
     r"COMMAND[(_](DELETE_QUEUE|END_OWNER|DELETE_EXCHANGE|REMOVE_BINDING)\b": ["cluster/queue_changes.c"],
-    r"(REQUEST_DELETE_TOPIC|COMMAND[(_]DELETE_RECORDS)\b": ["cluster/controller/operations.c"],
+    r"(REQUEST_DELETE_TOPIC|COMMAND[(_]DELETE_RECORDS)\b": ["cluster/operations/operations.c"],
     r"COMMAND[(_]DELETE_TOPIC\b": ["cluster/controller/controller.c"],
     r"tables_delete_topic\b": [METADATA + "queues/removals.c"],
     # An archive has no messages of transient queues.

@@ -8,7 +8,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "tests/cluster/runbooks.txt"
 # The files that define codes, each with the pattern of a definition.
 SOURCES = {
-    "node/cluster/health.h": r'X\(\w+, "(\w+)"',
+    "node/cluster/common/problems.h": r'X\(\w+, "(\w+)"',
     "node/monitor/alert.c": r'\{"(\w+)", ALERT_ON_',
     "proto/cluster_health.c": r'problem_(?:derive|add)\(\s*s, [^,]+, "(\w+)"',
 }

@@ -1,10 +1,10 @@
 /* Decides whether a node that starts may accept writes (decision 178). The metadata cannot show a promotion
  * that happened while the cluster was down, so each node reads the newest cut, and asks its peers meanwhile.
- * cluster/role.c enforces the result. All times come from env_uptime_ms, which includes a suspension. */
+ * cluster/role/role.c enforces the result. All times come from env_uptime_ms, which includes a suspension. */
 #include "node/archive/backup/internal.h"
 #include "node/archive/catalog/registration.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/backoff.h"

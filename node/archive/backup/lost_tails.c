@@ -8,8 +8,8 @@
  */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/recovery/loss.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

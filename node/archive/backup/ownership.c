@@ -5,8 +5,8 @@
  * continues the archive only if it knows the id of the newest cut. */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/recovery/loss.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"

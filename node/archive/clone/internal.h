@@ -4,7 +4,7 @@
 
 #include "node/archive/catalog/catalog.h"
 #include "node/archive/clone/runner.h"
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "proto/arena.h"
 
 struct clone_runner {

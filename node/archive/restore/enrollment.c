@@ -3,7 +3,7 @@
 #include "node/archive/catalog/registration.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/restore/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

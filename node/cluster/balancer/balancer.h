@@ -9,7 +9,7 @@
 #ifndef CLUSTER_BALANCER_BALANCER_H
 #define CLUSTER_BALANCER_BALANCER_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 
 struct cluster;
 

@@ -6,7 +6,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/nodes/join.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"

@@ -27,13 +27,13 @@ enum command_kind {
     COMMAND_PLANNED = 1,
     /* It completes when the submitting node has applied it. A retry may apply it again. */
     COMMAND_PLAIN,
-    /* Like COMMAND_PLAIN, but it completes only when no other node can miss it (cluster/peer_wait.h). */
+    /* Like COMMAND_PLAIN, but it completes only when no other node can miss it (cluster/routing/peer_wait.h). */
     COMMAND_AWAITED,
     /* Like COMMAND_AWAITED, but it takes effect at most once and raises metadata_access_version. A late node
        does not fail it, and is named in the message instead. */
     COMMAND_ACCESS,
     /* Like COMMAND_AWAITED, but it takes effect at most once, in the order of its node's calls, and shares a
-       log entry with its neighbors (cluster/queue_batches.c). It may change only the tables of
+       log entry with its neighbors (cluster/operations/queue_batches.c). It may change only the tables of
        metadata_queues.h and what depends on them. */
     COMMAND_BATCHED,
 };

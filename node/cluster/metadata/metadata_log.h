@@ -8,8 +8,8 @@
 #ifndef CLUSTER_METADATA_METADATA_LOG_H
 #define CLUSTER_METADATA_METADATA_LOG_H
 
+#include "node/base/retry.h"
 #include "node/cluster/metadata/metadata_space.h"
-#include "node/cluster/retry.h"
 #include "node/consensus/raft_group.h"
 
 struct metadata_log_options {

@@ -251,7 +251,7 @@ command_apply_fn command_create_queue, command_alter_queue, command_put_move_tas
 /* schemas/schema_apply.c */
 command_apply_fn command_change_schemas;
 
-/* node/cluster/recovery/tables.c */
+/* node/cluster/metadata/recovery_tables.c */
 command_apply_fn command_recover, command_record_loss;
 
 #endif

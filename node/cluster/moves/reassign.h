@@ -7,7 +7,7 @@
 #ifndef CLUSTER_MOVES_REASSIGN_H
 #define CLUSTER_MOVES_REASSIGN_H
 
-#include "node/cluster/moves/partition_change.h"
+#include "node/cluster/operations/partition_change.h"
 
 struct cluster;
 

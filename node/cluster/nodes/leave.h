@@ -10,7 +10,7 @@
 #ifndef CLUSTER_NODES_LEAVE_H
 #define CLUSTER_NODES_LEAVE_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/nodes/departure.h"
 
 struct cluster;

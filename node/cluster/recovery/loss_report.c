@@ -9,8 +9,8 @@
  * Only the flag is durable, so a restart begins at CHECKING again. A repetition only skips once more. */
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/recovery/loss.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

@@ -1,7 +1,7 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/recovery/loss.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
 #include "proto/node_id.h"

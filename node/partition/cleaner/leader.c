@@ -1,7 +1,7 @@
 /* Collects the replicas' progress and proposes COMPACT commands (see leader.h). */
 #include "node/partition/cleaner/leader.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/cleaner/reclaim.h"

@@ -4,9 +4,9 @@
 #define QUEUE_CONTEXT_ENGINE_RUNTIME_H
 
 #include "node/base/logger.h"
-#include "node/cluster/clock/served_time.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/served_time.h"
 #include "node/queue/context/link.h"
 #include "node/queue/log/queue_log.h"
 #include "proto/queue/death.h"

@@ -2,7 +2,7 @@
  *
  * The queue's consumers are replicated state. A recorded consumer that is not attached, as after an election,
  * is *absent*. It counts until it cancels, or has not returned for HOLDER_GRACE_MS. All waits are in served
- * time (cluster/clock/served_time.h), and start again with each leader. */
+ * time (cluster/served_time.h), and start again with each leader. */
 #ifndef QUEUE_LEADER_INACTIVITY_H
 #define QUEUE_LEADER_INACTIVITY_H
 

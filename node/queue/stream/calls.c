@@ -3,7 +3,7 @@
  * subject that changes all the time would otherwise never yield its last message. */
 #include "node/queue/stream/index_internal.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

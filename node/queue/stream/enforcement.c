@@ -3,7 +3,7 @@
  * where its predecessor's removals end. The other limits need only the totals and the first message. */
 #include "node/queue/stream/index_internal.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 

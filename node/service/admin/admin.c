@@ -10,7 +10,7 @@
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/recovery/recovery.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"

@@ -11,9 +11,9 @@
 #ifndef SERVICE_ADMIN_ADMIN_H
 #define SERVICE_ADMIN_ADMIN_H
 
-#include "node/cluster/cluster_op.h"
-#include "node/cluster/moves/partition_change.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/nodes/departure.h"
+#include "node/cluster/operations/partition_change.h"
 #include "node/cluster/recovery/report.h"
 #include "node/env/async.h"
 #include "node/service/removal/conditions.h"

@@ -1,7 +1,7 @@
 /* Handles requests for leader elections.
  *
  * The cluster already moves each leadership to the preferred replica once that replica is in sync
- * (cluster/leadership.c), so a preferred election only waits for that transfer. Unclean elections are not
+ * (cluster/replicas/leadership.c), so a preferred election only waits for that transfer. Unclean elections are not
  * supported, because they lose acknowledged records. A request for one only reports the current state. */
 #ifndef SERVICE_ADMIN_ELECTION_H
 #define SERVICE_ADMIN_ELECTION_H

@@ -2,7 +2,7 @@
 #include "node/service/assembly/queue_router.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/queue/runtime.h"
 #include "node/service/queue_router/appender.h"

@@ -4,7 +4,7 @@
 #include "node/archive/backup/damage.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/remote/store.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"

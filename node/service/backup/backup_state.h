@@ -5,7 +5,7 @@
 
 #include "node/archive/catalog/staleness.h"
 #include "node/archive/catalog/timeline.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/config/config.h"
 #include "node/service/service.h"

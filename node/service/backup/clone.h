@@ -3,7 +3,7 @@
 #ifndef SERVICE_BACKUP_CLONE_H
 #define SERVICE_BACKUP_CLONE_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/env/async.h"
 #include "node/service/service.h"

@@ -4,7 +4,7 @@
 #define SERVICE_BACKUP_RESTORE_H
 
 #include "node/archive/restore/restore_view.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
 #include "node/service/service.h"
 
 struct audited_change;

@@ -5,7 +5,7 @@
 #ifndef SERVICE_DATA_PRODUCE_H
 #define SERVICE_DATA_PRODUCE_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/env/async.h"
 #include "node/partition/produce_req.h"
 #include "node/partition/record_check.h"

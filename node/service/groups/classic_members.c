@@ -1,5 +1,5 @@
 /* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/service/groups/classic_members.h"
 #include "node/service/groups/group_fair_share.h"
 #include "proto/error.h"

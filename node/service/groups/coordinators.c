@@ -1,8 +1,8 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
-#include "node/cluster/clock/served_time.h"
+#include "node/cluster/served_time.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/config/memory_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/data/partition_query.h"

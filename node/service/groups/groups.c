@@ -1,8 +1,8 @@
 /* Routes, completes and cancels calls about a consumer group; see groups.h. */
 #include "node/service/groups/groups.h"
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/config/config.h"
 #include "node/coordinator/space.h"
 #include "node/env/limit_usage.h"

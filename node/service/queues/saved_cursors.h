@@ -3,7 +3,7 @@
 #ifndef SERVICE_QUEUES_SAVED_CURSORS_H
 #define SERVICE_QUEUES_SAVED_CURSORS_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/session/session.h"
 

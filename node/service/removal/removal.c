@@ -10,11 +10,11 @@
 #include "node/service/removal/removal.h"
 #include "node/service/removal/events.h"
 
-#include "node/cluster/clock/served_time.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/served_time.h"
 #include "node/env/sabotage.h"
 #include "node/queue/runtime.h"
 #include "node/rpc/rpc.h"

@@ -4,7 +4,7 @@
 #ifndef SERVICE_REMOVAL_REMOVAL_H
 #define SERVICE_REMOVAL_REMOVAL_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/service/removal/conditions.h"
 #include "node/service/service.h"

@@ -1,6 +1,6 @@
 /* Scans a results queue from a ticket's offset. A waiting fetch scans again from where it has stopped. */
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/publish/callback_queues.h"
 #include "node/service/requests/requests.h"

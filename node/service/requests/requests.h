@@ -9,7 +9,7 @@
 #ifndef SERVICE_REQUESTS_REQUESTS_H
 #define SERVICE_REQUESTS_REQUESTS_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/env/async.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"

@@ -6,8 +6,8 @@
 #ifndef SERVICE_SCHEMAS_OPERATION_H
 #define SERVICE_SCHEMAS_OPERATION_H
 
-#include "node/cluster/cluster_op.h"
-#include "node/cluster/schema_changes.h"
+#include "node/cluster/common/cluster_op.h"
+#include "node/cluster/operations/schema_changes.h"
 #include "node/env/decode_pool.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/registry.h"

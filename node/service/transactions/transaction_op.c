@@ -1,8 +1,8 @@
 /* Routes, completes and cancels the calls about a transactional id (see transaction_op.h). */
 #include "node/service/transactions/transaction_op.h"
 
-#include "node/cluster/role.h"
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/env/limit_usage.h"
 #include "node/session/access.h"
 #include "node/session/creators.h"

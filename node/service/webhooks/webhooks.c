@@ -1,7 +1,7 @@
 #include "node/service/webhooks/webhooks.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/cluster/secrets.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"

@@ -8,7 +8,7 @@
 #ifndef SESSION_LOGIN_BROWSER_SESSION_H
 #define SESSION_LOGIN_BROWSER_SESSION_H
 
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/env/async.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login.h"

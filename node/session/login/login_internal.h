@@ -2,7 +2,7 @@
 #ifndef SESSION_LOGIN_LOGIN_INTERNAL_H
 #define SESSION_LOGIN_LOGIN_INTERNAL_H
 
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/security/oauth.h"
 #include "node/security/scram_server.h"
 #include "node/security/sigv4.h"

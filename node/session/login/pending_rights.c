@@ -1,7 +1,7 @@
 #include "node/session/login/pending_rights.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "node/session/sessions.h"

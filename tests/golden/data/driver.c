@@ -5,7 +5,7 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/bucket/envelope.h"
-#include "node/cluster/cluster_op.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"

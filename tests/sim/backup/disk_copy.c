@@ -5,7 +5,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/backup/audit.h"

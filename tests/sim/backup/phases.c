@@ -6,7 +6,7 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/catalog/registration.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/api_workload.h"

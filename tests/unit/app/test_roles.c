@@ -1,7 +1,7 @@
 /* Tests what the clients of simulated nodes see while the cluster is not the primary, or is paused. */
 #include "node/app/node_internal.h"
 #include "node/cluster/archive_changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/env_ops.h"
 #include "node/env/http_client.h"
 #include "proto/kafka/errors.h"

@@ -1,5 +1,5 @@
 /* Tests the verdict on a disk, from given latencies. */
-#include "node/cluster/nodes/disk_check.h"
+#include "node/cluster/peers/disk_check.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

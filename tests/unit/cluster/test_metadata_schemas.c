@@ -2,7 +2,7 @@
  * change, so each test also covers snapshots. */
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/cluster/schema_changes.h"
+#include "node/cluster/operations/schema_changes.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <setjmp.h>

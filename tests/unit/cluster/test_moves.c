@@ -1,7 +1,7 @@
 /* Tests the metadata of moves, and the order of their steps. */
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/moves/move_step.h"
+#include "node/cluster/replicas/move_step.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>

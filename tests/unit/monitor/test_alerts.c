@@ -1,6 +1,6 @@
 /* Tests the rules, the damping and the trends behind the alerts, and the ring of samples. */
 #include "node/base/metrics_read.h"
-#include "node/cluster/health.h"
+#include "node/cluster/common/problems.h"
 #include "node/monitor/alert_metrics.h"
 #include "node/monitor/alert_table.h"
 #include "node/monitor/history.h"

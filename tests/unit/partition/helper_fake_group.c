@@ -1,13 +1,13 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
-#include "node/cluster/leadership.h"
-#include "node/cluster/recovery/loss.h"
+#include "node/cluster/metadata/loss.h"
+#include "node/cluster/replicas/leadership.h"
 #include "node/consensus/image.h"
 #include "node/consensus/recovery/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include <assert.h>
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* Tests the limit on the total size of the metadata, on a simulated node with a reduced capacity. */
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/operations/schema_changes.h"
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/schema_changes.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include "tests/unit/run_until.h"

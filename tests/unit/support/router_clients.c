@@ -1,5 +1,5 @@
 #include "node/app/node_internal.h"
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>

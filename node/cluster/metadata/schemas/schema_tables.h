@@ -57,7 +57,7 @@ const struct schema_receipt *schemas_receipt(const struct metadata *m, uint64_t 
 
 /* ---- schema_apply.c ---- */
 
-/* Returns what applying the change would return (cluster/schema_changes.h), and explains an error. */
+/* Returns what applying the change would return (cluster/operations/schema_changes.h), and explains an error. */
 int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, char *message,
                   size_t message_size);
 

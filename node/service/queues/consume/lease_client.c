@@ -1,10 +1,10 @@
 #include "node/service/queues/consume/lease_client.h"
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/waits.h"
 
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
 #include "proto/lost_records.h"

@@ -2,8 +2,8 @@
  * iteration, so the settlements of an iteration and the credit that they free reach the leader together. Only
  * that task frees a receiver, so a callback can close it at any time. */
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"

@@ -1,13 +1,13 @@
 /* Implements stream_reader.h. Every event schedules a run, which checks the stream and the rights, delivers
  * from the current page, and asks for the next one. The position is only an offset, so a read can be repeated
  * at any leader, and a page can be dropped at any time. */
-#include "node/cluster/role_outlook.h"
+#include "node/cluster/role/role_outlook.h"
 #include "node/rpc/access_order.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/service/data/reader_position.h"
 #include "node/service/queue_access.h"
 #include "node/session/pools.h"

@@ -3,7 +3,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/service/queues/inspect/events.h"
 
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/queue_access.h"
 #include "node/service/queue_router/log_client.h"

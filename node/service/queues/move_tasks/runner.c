@@ -5,7 +5,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/queue/runtime.h"
 #include "node/selector/selector.h"

@@ -4,7 +4,7 @@
 
 #include "node/base/id_map.h"
 #include "node/base/state_machine.h"
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/env/pace.h"
 #include "node/service/queues/publish/diversion.h"
 #include "node/service/queues/publish/publish_check.h"

@@ -7,7 +7,7 @@
  * serve many messages. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
 #include "node/service/queue_router/declines.h"
 #include "node/service/queues/publish/fan_out.h"

@@ -3,7 +3,7 @@
 #include "node/service/queues/transactions/queue_transaction.h"
 
 #include "node/base/assert.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"

@@ -5,7 +5,7 @@
 #include "node/archive/catalog/catalog.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/remote/fixture.h"
 #include "tests/unit/seed.h"

@@ -1,7 +1,7 @@
 /* Tests the offsets that a log skips after a loss of records: readers pass them, and nothing counts them. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/loss.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/recovery/loss.h"
 #include "node/coordinator/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"

@@ -5,7 +5,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/recovery.h"
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/consensus/image.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"

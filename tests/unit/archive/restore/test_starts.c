@@ -1,5 +1,5 @@
 /* Tests when a cluster that starts or thaws may serve, given that a standby may have been promoted. */
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/service/name_gate.h"
 #include "tests/unit/archive/restore/fixture.h"
 

@@ -1,7 +1,7 @@
 /* Tests that a node which cannot serve queues sends their clients to the other nodes. The clients are on node
  * 1, and the clock is simulated. */
 #include "node/app/node_internal.h"
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"

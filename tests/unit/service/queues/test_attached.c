@@ -4,7 +4,7 @@
 #include "tests/unit/support/transaction_producer.h"
 
 #include "node/app/node_internal.h"
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/partition/removal.h"
 #include "node/service/queues/consume/leases.h"
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* Tests detached leases on three simulated nodes. */
-#include "node/cluster/clock/served_time.h"
+#include "node/cluster/served_time.h"
 #include "node/env/limit_usage.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/queue_router/router.h"

@@ -1,6 +1,6 @@
 /* Tests that every node routes by the current definitions, on three simulated nodes. The queue "q" is bound
  * to amq.fanout from the start, and the tests bind "late". */
-#include "node/cluster/routing_lease.h"
+#include "node/cluster/routing/routing_lease.h"
 #include "node/env/env_ops.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"

@@ -1,5 +1,5 @@
 /* Tests logins with OAUTHBEARER. The node is not simulated, because a real thread fetches the keys. */
-#include "node/cluster/role.h"
+#include "node/cluster/role/role.h"
 #include "node/session/authorize.h"
 #include "tests/unit/security/helper_issuer.h"
 #include "tests/unit/session/login/attempt.h"

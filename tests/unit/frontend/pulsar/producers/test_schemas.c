@@ -1,6 +1,6 @@
 /* Tests the evolution of Pulsar schemas. */
 #include "node/app/node_internal.h"
-#include "node/cluster/schema_changes.h"
+#include "node/cluster/operations/schema_changes.h"
 #include "tests/unit/frontend/pulsar/producers/fixture.h"
 #include <stdio.h>
 

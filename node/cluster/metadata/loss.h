@@ -1,0 +1,52 @@
+/* After an event that may have lost records or metadata, moves every counter whose values clients keep beyond
+ * the lost values (decision 179). Each such event describes a Loss, and the metadata applies it. */
+#ifndef CLUSTER_METADATA_LOSS_H
+#define CLUSTER_METADATA_LOSS_H
+
+#include "proto/schema/metadata.pb-c.h"
+#include <stdbool.h>
+
+struct cluster;
+struct logger;
+struct metadata;
+struct partition_meta;
+struct topic_meta;
+
+/* What the recorded losses demand of one log. */
+struct log_floor {
+    int64_t offset; /* The offset floor, which also sets the lowest term. */
+    int64_t jump;   /* If not 0, the log skips this many offsets, once, instead of reaching the floor. */
+    bool allows_small_jump; /* False for the logs of queues and coordinators, which rely on unique offsets. */
+};
+
+/* Returns the body of the command RECORD_LOSS, which may be repeated. `known_ms` is a time that has certainly
+ * passed, and `end_offset` the highest known end of a log; either may be 0. */
+Flotilla__Loss loss_describe(const struct cluster *c, int64_t known_ms, int64_t end_offset);
+/* Returns true if the last loss in all logs came after another history had this time and highest offset. */
+bool loss_covers(const struct metadata *m, int64_t time_ms, int64_t end_offset);
+/* Logs a warning if the time of a loss that `m` is about to apply is evidently wrong. */
+void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, struct logger *logger);
+
+/* Raises the offset floor of all existing and later logs, skips ids, and ends the transactions, group
+ * memberships, receipts and sessions of the lost history. */
+void loss_apply(struct metadata *m, const Flotilla__Loss *loss);
+/* Raises only the floors of the logs that the loss lists. It ignores those that are deleted. A coordinator's
+ * log stands for those of all coordinators, and ends the transactions, group memberships and receipts. */
+void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss);
+struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition);
+/* Returns this node's setting unsafe-offset-jump. */
+int64_t loss_offset_jump(const struct cluster *c);
+
+/* Returns an offset above `end_offset`, and above all that the lost continuations of a log with that end have
+ * reached by the cluster time `time_ms`. */
+int64_t offset_after_loss(int64_t time_ms, int64_t end_offset);
+/* Returns the offset floor of a log that is added to `m`. `own_floor` is 0, or a result of offset_after_loss
+ * if the log has a lost continuation of its own. */
+int64_t loss_floor_of_new_log(const struct metadata *m, int64_t own_floor);
+
+/* Returns the lowest term in which a log with this offset floor may have a leader, or 0. */
+uint64_t loss_term_floor(int64_t offset_floor);
+/* Returns how far the loss raises the term of a log of `m`: to the new floor, or in step with it. */
+uint64_t loss_term_distance(const struct metadata *m, const Flotilla__Loss *loss, uint64_t term);
+
+#endif

@@ -1,0 +1,308 @@
+/* Sends this node's changes of definitions to the controller. One batch is in flight at a time, and the
+ * changes that arrive meanwhile form the next one. This keeps their order and makes a burst cost few
+ * commands.
+ *
+ * A batch is complete when the controller has committed it, this node has applied it and read its receipt
+ * (metadata/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
+ * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_limits.h"
+#include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/routing/peer_wait.h"
+#include "node/env/limit_usage.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    BATCH_BYTES_MAX = 1 << 20,
+    BATCH_STEPS_MAX = 4 * POLICY_SLICE_STEPS, /* Limit on matching the names of a batch with the policies. */
+    REJECTION_DELAY_MS = 10,     /* A caller that retries from its callback would otherwise spin. */
+    CHANGE_OVERHEAD_BYTES = 256, /* The memory that a change needs in addition to its encoded size. */
+};
+
+struct change {
+    struct list node;
+    struct cluster_op *op;
+    Flotilla__MetadataCommand *record; /* NULL if the change was rejected; op->status then holds the error. */
+    size_t bytes;
+    struct fair_hold hold; /* Open while the change waits. */
+    uint64_t deadline_ns;
+};
+
+struct queue_batch {
+    struct cluster *cluster;
+    struct list changes;
+    size_t count;
+    uint64_t sequence;
+    uint64_t deadline_ns;
+    bool is_too_large;           /* The metadata has no space for the batch. */
+    char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
+    struct peer_wait *peers;     /* NULL until the batch is committed. */
+};
+
+/* ---- completing ---- */
+
+static struct change *first_change(const struct list *changes)
+{
+    return LIST_ITEM(list_first(changes), struct change, node);
+}
+
+/* `b` is NULL if the change was not sent. */
+static void explain(const struct cluster *c, const struct change *change, const struct queue_batch *b)
+{
+    struct cluster_op *op = change->op;
+    const char *text = op->status != 0 ? controller_failure_text(op->status) : "";
+    if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) && b != NULL &&
+        b->placement_message[0] != '\0')
+        text = b->placement_message;
+    if (op->status == ERR_NOT_PRIMARY)
+        text = cluster_error_text(c, op->status);
+    enum limit_id limit = LIMIT_IDS;
+    if (b != NULL && b->is_too_large)
+        limit = LIMIT_METADATA_BYTES;
+    else if (op->status == ERR_TOO_LARGE)
+        limit = metadata_exceeded_limit(c->metadata_log.metadata, change->record, cluster_time_ms(c));
+    if (limit != LIMIT_IDS) {
+        limit_reached(c->env, limit);
+        text = limit_message(c->env, limit);
+    }
+    async_explain_text(&op->async, text);
+}
+
+static void complete(struct cluster *c, struct change *change, const struct queue_batch *b)
+{
+    struct cluster_op *op = change->op;
+    if (change->record != NULL)
+        explain(c, change, b);
+    list_remove(&change->node);
+    flotilla__metadata_command__free_unpacked(change->record, NULL);
+    free(change);
+    async_complete(&op->async, op->status);
+}
+
+static struct change *take_waiting(struct cluster *c)
+{
+    struct change *change = first_change(&c->queues.waiting);
+    list_remove(&change->node);
+    fair_hold_close(&change->hold);
+    return change;
+}
+
+/* Fails the waiting changes whose deadline is at or before `time_ns`. */
+static void fail_waiting(struct cluster *c, uint64_t time_ns, int status)
+{
+    while (!list_empty(&c->queues.waiting) && first_change(&c->queues.waiting)->deadline_ns <= time_ns) {
+        struct change *change = take_waiting(c);
+        change->op->status = status;
+        complete(c, change, NULL);
+    }
+}
+
+static void complete_rejected(struct cluster *c)
+{
+    struct list rejected; /* A callback may add another one. */
+    list_move(&c->queues.rejected, &rejected);
+    while (!list_empty(&rejected))
+        complete(c, first_change(&rejected), NULL);
+}
+
+static void on_rejections_due(struct env_timer *timer)
+{
+    complete_rejected(container_of(timer, struct cluster, queues.rejection_timer));
+}
+
+static void set_status(struct queue_batch *b, int status)
+{
+    LIST_FOR_EACH (node, &b->changes)
+        LIST_ITEM(node, struct change, node)->op->status = status;
+}
+
+static bool awaits_refresh(const struct cluster *c, const struct change *change)
+{
+    return change->op->status == 0 &&
+           change->record->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_PUT_POLICY &&
+           metadata_vhost_is_stale(c->metadata_log.metadata, change->record->put_policy->vhost);
+}
+
+/* A change has succeeded even if further ones keep its virtual host stale until the deadline. */
+static void complete_refreshed(struct cluster *c, uint64_t time_ns)
+{
+    struct list *list = &c->queues.refreshing; /* No callback changes it. */
+    for (struct list *node = list_first(list), *next; node != list; node = next) {
+        struct change *change = LIST_ITEM(node, struct change, node);
+        next = node->next;
+        if (change->deadline_ns <= time_ns || !awaits_refresh(c, change))
+            complete(c, change, NULL);
+    }
+}
+
+static void complete_batch(struct queue_batch *b)
+{
+    struct cluster *c = b->cluster;
+    c->queues.batch = NULL;
+    while (!list_empty(&b->changes)) {
+        struct change *change = first_change(&b->changes);
+        if (awaits_refresh(c, change)) {
+            list_remove(&change->node);
+            list_push(&c->queues.refreshing, &change->node);
+        } else {
+            complete(c, change, b);
+        }
+    }
+    peer_wait_release(b->peers);
+    free(b);
+}
+
+/* Stores the results in the operations. Returns false if this node has not applied the batch yet. */
+static bool read_receipt(struct queue_batch *b)
+{
+    const struct cluster *c = b->cluster;
+    const Flotilla__QueueReceipt *receipt =
+        metadata_queue_receipt(c->metadata_log.metadata, rpc_session(c->options.rpc));
+    if (receipt == NULL || receipt->sequence != b->sequence || receipt->n_errors != b->count)
+        return false;
+    size_t i = 0;
+    LIST_FOR_EACH (node, &b->changes) {
+        struct cluster_op *op = LIST_ITEM(node, struct change, node)->op;
+        op->status = receipt->errors[i];
+        op->queue_id = receipt->queue_ids[i++];
+    }
+    return true;
+}
+
+static void check_batch(struct queue_batch *b)
+{
+    struct cluster *c = b->cluster;
+    if (b->peers == NULL)
+        return;
+    if (!peer_wait_is_done(b->peers) || !read_receipt(b)) {
+        if (env_now_ns(c->env) < b->deadline_ns && !c->metadata_log.has_failed)
+            return;
+        set_status(b, ERR_TIMED_OUT);
+    }
+    complete_batch(b);
+}
+
+/* ---- sending ---- */
+
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
+{
+    struct queue_batch *b = data;
+    struct cluster *c = b->cluster;
+    (void)uncertain;
+    cluster_wake(c);
+    if (status != 0 || response->error != 0) {
+        b->is_too_large = status == 0 && response->error == ERR_TOO_LARGE;
+        set_status(b, status != 0 ? controller_failure(status) : response->error);
+        complete_batch(b);
+        return;
+    }
+    snprintf(b->placement_message, sizeof b->placement_message, "%s", response->message);
+    b->peers = peer_wait_start(c, response->version);
+}
+
+static void send_batch(struct cluster *c)
+{
+    Flotilla__MetadataCommand *records[QUEUE_BATCH_CHANGES_MAX];
+    struct queue_batch *b = c->queues.batch = memory_zalloc(sizeof *b);
+    b->cluster = c;
+    b->sequence = ++c->queues.sequence;
+    b->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+    list_init(&b->changes);
+    const uint64_t steps_per_change = metadata_steps_per_name(c->metadata_log.metadata);
+    for (size_t bytes = 0; !list_empty(&c->queues.waiting) && b->count < QUEUE_BATCH_CHANGES_MAX &&
+                           bytes < BATCH_BYTES_MAX && b->count * steps_per_change < BATCH_STEPS_MAX;) {
+        struct change *change = take_waiting(c);
+        list_push(&b->changes, &change->node);
+        records[b->count++] = change->record;
+        bytes += change->bytes;
+    }
+    Flotilla__CommandBatch batch = FLOTILLA__COMMAND_BATCH__INIT;
+    batch.sender = rpc_session(c->options.rpc);
+    batch.sequence = b->sequence;
+    batch.commands = records;
+    batch.n_commands = b->count;
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH;
+    request.batch = &batch;
+    request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, b);
+}
+
+void queue_batches_step(struct cluster *c)
+{
+    complete_refreshed(c, env_now_ns(c->env));
+    if (c->queues.batch != NULL)
+        check_batch(c->queues.batch);
+    if (c->queues.batch != NULL || list_empty(&c->queues.waiting))
+        return;
+    fail_waiting(c, env_now_ns(c->env),
+                 cluster_metadata_current(c) ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
+    if (!list_empty(&c->queues.waiting))
+        send_batch(c);
+}
+
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *record,
+                       void (*cb)(struct cluster_op *op))
+{
+    struct change *change = memory_zalloc(sizeof *change);
+    size_t size = definition_size(&record->base);
+    struct error rejection;
+    error_clear(&rejection);
+    change->op = op;
+    cluster_op_begin(op, c->env, cb);
+    op->queue_id = 0;
+    change->bytes = size + CHANGE_OVERHEAD_BYTES;
+    op->status = size > QUEUE_CHANGE_BYTES_MAX
+                     ? ERR_TOO_LARGE
+                     : metadata_log_check_level(&c->metadata_log, &record->base, rejection.message,
+                                                sizeof rejection.message);
+    if (op->status == 0 &&
+        !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
+                        false, change->bytes, &change->hold))
+        op->status = ERR_OVERLOADED;
+    if (op->status == ERR_TOO_LARGE)
+        error_set(&rejection, op->status, "the definition has %zu bytes, allowed: at most %d", size,
+                  QUEUE_CHANGE_BYTES_MAX);
+    else if (op->status == ERR_OVERLOADED)
+        limit_format(c->env, LIMIT_DEFINITION_BYTES, rejection.message, sizeof rejection.message);
+
+    if (op->status != 0) {
+        async_explain_with(&op->async, &rejection);
+        list_push(&c->queues.rejected, &change->node);
+        if (!env_timer_running(&c->queues.rejection_timer))
+            env_timer_start(c->env, &c->queues.rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,
+                            on_rejections_due);
+    } else {
+        change->record = definition_copy(&record->base);
+        change->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+        list_push(&c->queues.waiting, &change->node);
+    }
+    cluster_wake(c);
+    async_submitted(&op->async);
+}
+
+void queue_batches_init(struct cluster *c)
+{
+    struct queue_batches *q = &c->queues;
+    fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, LIMIT_DEFINITION_BYTES);
+    list_init(&q->waiting);
+    list_init(&q->rejected);
+    list_init(&q->refreshing);
+}
+
+void queue_batches_close(struct cluster *c)
+{
+    if (c->queues.batch != NULL) {
+        set_status(c->queues.batch, ERR_SHUTTING_DOWN);
+        complete_batch(c->queues.batch);
+    }
+    env_timer_stop(c->env, &c->queues.refresh_timer);
+    complete_refreshed(c, UINT64_MAX);
+    complete_rejected(c);
+    fail_waiting(c, UINT64_MAX, ERR_SHUTTING_DOWN);
+    env_timer_stop(c->env, &c->queues.rejection_timer);
+}
