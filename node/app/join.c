@@ -210,7 +210,8 @@ static void on_response(struct rpc_join_request *req, int status)
         status = ERR_CANCELED;
     } else if (status != 0) {
         bool is_suspect = req->was_connected && status != ERR_TIMED_OUT;
-        status = handle_failure(j, is_suspect ? FAILURE_SUSPECT : FAILURE_UNREACHABLE, status, req->reason);
+        status = handle_failure(j, is_suspect ? FAILURE_SUSPECT : FAILURE_UNREACHABLE, status,
+                                error_describe(&req->error));
     } else if (r->error != 0) {
         status = handle_failure(j, classify_rejection(r->error), r->error, r->message);
     } else if (!is_valid(j, r)) {

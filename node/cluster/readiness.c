@@ -315,8 +315,9 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
 {
     char reason[256];
     const struct node_set *voters = &c->tracking.voters;
-    if (rpc_is_too_old(c->options.rpc, reason, sizeof reason)) {
-        problem_add(list, PROBLEM_VERSION_TOO_OLD, "%s", reason);
+    struct error error;
+    if (rpc_is_too_old(c->options.rpc, &error)) {
+        problem_add(list, PROBLEM_VERSION_TOO_OLD, "%s", error.message);
     } else if (readiness_awaits_bootstrap(c, reason, sizeof reason)) {
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
                     reason);

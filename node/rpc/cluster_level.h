@@ -11,8 +11,8 @@
 void rpc_set_cluster_level(struct rpc *rpc, uint32_t level);
 /* Returns true if that level includes the feature. */
 bool rpc_cluster_has_feature(const struct rpc *rpc, enum feature_kind kind, uint32_t number);
-/* Returns true, and an explanation in `message`, while a peer rejects this node because its version is too
+/* Returns true, and the rejection in `error`, while a peer rejects this node because its version is too
  * old. */
-bool rpc_is_too_old(const struct rpc *rpc, char *message, size_t size);
+bool rpc_is_too_old(const struct rpc *rpc, struct error *error);
 
 #endif

@@ -204,90 +204,76 @@ static bool has_valid_claim(const struct rpc *rpc, const Flotilla__PeerHello *he
     return claim_is_valid(rpc, hello->node_id, hello->claim, hello->host, hello->port);
 }
 
-/* Returns 0, or an error code and an explanation in `message`. */
-static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, char *message, size_t size)
+/* Returns 0 if this node accepts the sender as a peer, or the error for the response. */
+static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, struct error *error)
 {
-    if (strcmp(hello->cluster_id, rpc->cluster_id) != 0) {
-        snprintf(message, size,
-                 "node %u belongs to cluster %.60s, this node to %.60s: check the addresses in --peers",
-                 hello->node_id, hello->cluster_id, rpc->cluster_id);
-        return ERR_CLUSTER_MISMATCH;
-    }
-    if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION) {
-        snprintf(message, size,
-                 "node %u (%.40s) supports peer protocols %u to %u, and node %u only %d: these versions "
-                 "cannot form a cluster; install the later one on all nodes",
-                 host_of_node(hello->node_id), hello->software, hello->min_version, hello->max_version,
-                 host_of_node(rpc->options.node_id), PEER_PROTOCOL_VERSION);
-        return ERR_UNSUPPORTED_VERSION;
-    }
-    if (peer_is_retired(rpc, hello->node_id)) {
-        snprintf(message, size, "node %u reports that node %u is retired", host_of_node(rpc->options.node_id),
-                 host_of_node(hello->node_id));
-        return ERR_NODE_RETIRED;
-    }
-    if (hello->to_node_id != rpc->options.node_id) {
-        snprintf(message, size, "node %s expects node %s at this address, but this is node %s",
-                 NODE_LABEL(hello->node_id), NODE_LABEL(hello->to_node_id), NODE_LABEL(rpc->options.node_id));
-        return ERR_NODE_MISMATCH;
-    }
-    if (host_of_node(hello->node_id) == 0 || hello->node_id == rpc->options.node_id) {
-        snprintf(message, size, "two nodes use id %u", hello->node_id);
-        return ERR_NODE_MISMATCH;
-    }
+    if (strcmp(hello->cluster_id, rpc->cluster_id) != 0)
+        return error_set(
+            error, ERR_CLUSTER_MISMATCH,
+            "node %u belongs to cluster %.60s, this node to %.60s: check the addresses in --peers",
+            hello->node_id, hello->cluster_id, rpc->cluster_id);
+    if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION)
+        return error_set(
+            error, ERR_UNSUPPORTED_VERSION,
+            "node %u (%.40s) supports peer protocols %u to %u, and node %u only %d: these versions "
+            "cannot form a cluster; install the later one on all nodes",
+            host_of_node(hello->node_id), hello->software, hello->min_version, hello->max_version,
+            host_of_node(rpc->options.node_id), PEER_PROTOCOL_VERSION);
+    if (peer_is_retired(rpc, hello->node_id))
+        return error_set(error, ERR_NODE_RETIRED, "node %u reports that node %u is retired",
+                         host_of_node(rpc->options.node_id), host_of_node(hello->node_id));
+    if (hello->to_node_id != rpc->options.node_id)
+        return error_set(
+            error, ERR_NODE_MISMATCH, "node %s expects node %s at this address, but this is node %s",
+            NODE_LABEL(hello->node_id), NODE_LABEL(hello->to_node_id), NODE_LABEL(rpc->options.node_id));
+    if (host_of_node(hello->node_id) == 0 || hello->node_id == rpc->options.node_id)
+        return error_set(error, ERR_NODE_MISMATCH, "two nodes use id %u", hello->node_id);
     const struct rpc_peer *p = peer_find(rpc, hello->node_id);
-    if (p == NULL && !peer_may_be_guest(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u is not in node %u's peers: they must be the same on every founder, and other nodes "
-                 "start with --join",
-                 hello->node_id, rpc->options.node_id);
-        return ERR_NODE_MISMATCH;
-    }
-    if (claim_is_displaced(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u has returned with its former data directory, which may have records that this one "
-                 "lacks: "
-                 "leave this process stopped, and never start its data directory again",
-                 host_of_node(hello->node_id));
-        return ERR_NODE_MISMATCH;
-    }
+    if (p == NULL && !peer_may_be_guest(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u is not in node %u's peers: they must be the same on every founder, and other nodes "
+            "start with --join",
+            hello->node_id, rpc->options.node_id);
+    if (claim_is_displaced(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u has returned with its former data directory, which may have records that this one "
+            "lacks: "
+            "leave this process stopped, and never start its data directory again",
+            host_of_node(hello->node_id));
     if (is_duplicate(rpc, hello) && hello->directory_id != 0 &&
-        hello->directory_id != p->generation.directory_id) {
-        snprintf(message, size,
-                 "node %u runs at %.80s:%u already, on another data directory that has taken over its "
-                 "replicas: check node-id, or leave this directory stopped",
-                 host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
-        return ERR_NODE_MISMATCH;
-    }
-    if (is_duplicate(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u runs at %.100s:%u already: check node-id, and never start a copy of a running "
-                 "node's data directory",
-                 host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
-        return ERR_NODE_MISMATCH;
-    }
-    if (!has_valid_claim(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u has its data at another address, and this data directory is empty: add a new node "
-                 "with --join and an unused id, or add --replaces %u if that data is lost for good",
-                 hello->node_id, hello->node_id);
-        return ERR_NODE_MISMATCH;
-    }
-    if (peer_is_outdated(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u has run on newer data than this copy of its data directory. " OUTDATED_COPY_ADVICE,
-                 host_of_node(hello->node_id));
-        return ERR_NODE_MISMATCH;
-    }
-    if (is_superseded(rpc, hello)) {
-        snprintf(message, size,
-                 "node %u has run on another data directory meanwhile: it will connect again as a node that "
-                 "must be repaired",
-                 host_of_node(hello->node_id));
-        return ERR_NODE_MISMATCH;
-    }
+        hello->directory_id != p->generation.directory_id)
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u runs at %.80s:%u already, on another data directory that has taken over its "
+            "replicas: check node-id, or leave this directory stopped",
+            host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
+    if (is_duplicate(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u runs at %.100s:%u already: check node-id, and never start a copy of a running "
+            "node's data directory",
+            host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
+    if (!has_valid_claim(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u has its data at another address, and this data directory is empty: add a new node "
+            "with --join and an unused id, or add --replaces %u if that data is lost for good",
+            hello->node_id, hello->node_id);
+    if (peer_is_outdated(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u has run on newer data than this copy of its data directory. " OUTDATED_COPY_ADVICE,
+            host_of_node(hello->node_id));
+    if (is_superseded(rpc, hello))
+        return error_set(
+            error, ERR_NODE_MISMATCH,
+            "node %u has run on another data directory meanwhile: it will connect again as a node that "
+            "must be repaired",
+            host_of_node(hello->node_id));
     return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
-                                    message, size);
+                                    error);
 }
 
 /* Makes this the peer's only inbound connection. Any previous one is closed, because a peer reconnects only
@@ -309,7 +295,7 @@ static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t sess
 static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *hello)
 {
     struct rpc *rpc = in->rpc;
-    char message[400];
+    struct error error;
     bool is_own_core = is_sibling(rpc, hello->node_id);
     if (is_own_core &&
         !siblings_key_matches(rpc->options.siblings, hello->sibling_key.data, hello->sibling_key.len)) {
@@ -327,12 +313,12 @@ static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *he
         /* If the peer has really restarted without TLS, inbound_close_other_session clears the way. */
         if (previous == NULL || previous->credentials == NULL)
             return true;
-        snprintf(message, sizeof message, "plain text cannot replace the TLS connection of node %u", p->id);
-        reject(in, REJECTION_PLAINTEXT, message);
+        error_set(&error, ERR_TLS, "plain text cannot replace the TLS connection of node %u", p->id);
+        reject(in, REJECTION_PLAINTEXT, error.message);
     } else if (in->credentials != keyring_peer_context(rpc->options.keyring)) {
         reject(in, REJECTION_TLS, NULL); /* The credentials changed during the handshake. The peer retries. */
-    } else if (!security_check_identity(rpc, in->stream, hello->node_id, message, sizeof message)) {
-        reject(in, REJECTION_CERTIFICATE, message);
+    } else if (security_check_identity(rpc, in->stream, hello->node_id, &error) != 0) {
+        reject(in, REJECTION_CERTIFICATE, error.message);
     } else {
         return true;
     }
@@ -342,15 +328,16 @@ static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *he
 /* The session lets its holder pass as this node in an open cluster, so no rejection contains it. A sender
  * that does not know the cluster id gets no fact about this node at all. */
 static void respond_to_hello(struct inbound *in, const struct frame *frame, const Flotilla__PeerHello *hello,
-                             int status, char *message)
+                             struct error *error)
 {
     const struct rpc *rpc = in->rpc;
+    int status = error->code;
     char other_cluster[] =
         "it belongs to another cluster: check the addresses in --peers; its log has both ids. "
         "If this node replaces a lost one at a new address, set replaces to its id";
     Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
     response.error = status;
-    response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : message;
+    response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : error->message;
     if (status != ERR_CLUSTER_MISMATCH) {
         response.version = PEER_PROTOCOL_VERSION;
         response.min_feature_level = rpc->feature_levels.min;
@@ -382,13 +369,13 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
 static int on_hello(struct inbound *in, const struct frame *frame)
 {
     struct rpc *rpc = in->rpc;
-    char message[512] = "";
+    struct error error = {0};
     const Flotilla__PeerHello *hello = rpc_unpack(rpc, &flotilla__peer_hello__descriptor, frame);
     if (hello == NULL)
         return ERR_PROTOCOL;
     if (!authenticate_hello(in, hello))
         return ERR_CLOSED;
-    int status = check_hello(rpc, hello, message, sizeof message);
+    int status = check_hello(rpc, hello, &error);
     if (status == ERR_NODE_MISMATCH && hello->to_node_id == rpc->options.node_id)
         claim_displace_stand_in(rpc, hello);
     if (status == 0 &&
@@ -397,9 +384,9 @@ static int on_hello(struct inbound *in, const struct frame *frame)
         return ERR_CLOSED;
     }
     struct rpc_peer *p = status == 0 ? peer_accept_hello(rpc, hello) : NULL;
-    respond_to_hello(in, frame, hello, status, message);
+    respond_to_hello(in, frame, hello, &error);
     if (status != 0) {
-        security_report_rejection(rpc, in->stream, REJECTION_HELLO, message);
+        security_report_rejection(rpc, in->stream, REJECTION_HELLO, error.message);
         in->is_finished = true;
         return 0; /* The other node closes the connection after it has read the reason. */
     }
@@ -574,14 +561,14 @@ static void on_invalid_frame(struct inbound *in, int status)
 static void on_read(void *data, ssize_t n)
 {
     struct inbound *in = data;
-    char message[400];
+    struct error error;
     if (n < 0) {
         on_disconnected(in, (int)n);
         return;
     }
     /* The CA may sign the certificates of clients too. Their holders must not reach the parser. */
-    if (in->peer == NULL && !security_check_identity(in->rpc, in->stream, 0, message, sizeof message)) {
-        reject(in, REJECTION_CERTIFICATE, message);
+    if (in->peer == NULL && security_check_identity(in->rpc, in->stream, 0, &error) != 0) {
+        reject(in, REJECTION_CERTIFICATE, error.message);
         return;
     }
     if (in->peer != NULL && !in->peer->blocked)

@@ -314,10 +314,9 @@ struct rpc {
 
 /* Unpacks a frame's header. Returns a message that is valid until the next call, or NULL if malformed. */
 void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame);
-/* Checks a peer's range of feature levels. Returns 0, or
- * ERR_UNSUPPORTED_VERSION and an explanation in `message`. */
+/* Checks a peer's range of feature levels. Returns 0 or ERR_UNSUPPORTED_VERSION. */
 int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
-                             char *message, size_t size);
+                             struct error *error);
 /* Passes a frame from the peer's process `session` to its handler. */
 void rpc_dispatch(struct rpc_peer *p, uint64_t session, const struct frame *frame);
 /* Must be called from every stream's close callback. After rpc_close, the last call frees `rpc`. */
@@ -470,9 +469,9 @@ void security_add_peer(struct rpc_peer *p);
 void security_remove_peer(struct rpc_peer *p);
 /* Checks who is at the other end of a stream whose TLS handshake, if any, has succeeded. A certificate must
  * name this cluster and that node's host, or any host if `node_id` is 0. Plain text and the shared secret
- * name no node, and pass. Returns true, or false and an explanation in `message`. */
-bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
-                             char *message, size_t size);
+ * name no node, and pass. Returns 0 or ERR_NODE_MISMATCH. */
+int security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
+                            struct error *error);
 /* Returns the first node of the cluster that the other side's certificate names, or 0. */
 uint32_t security_certified_node(const struct env_stream *stream, const char *cluster_id);
 /* Copies the other side's address without the port. */

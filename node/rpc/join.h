@@ -36,10 +36,10 @@ struct rpc_join_request {
     const ProtobufCMessageDescriptor *response_type;
     bool is_probe; /* Sends FRAME_PEER_PING, with which a member tests a direct path (route.c). */
 
-    /* The results. With status 0, the caller owns `response`; otherwise `reason` explains the error. */
+    /* The results. With status 0, the caller owns `response`; otherwise `error` is set. */
     ProtobufCMessage *response;
     bool was_connected;
-    char reason[400];
+    struct error error;
 
     /* The remaining fields are private. */
     struct env_stream *stream;
@@ -48,7 +48,6 @@ struct rpc_join_request {
     struct slice frame;
     struct env_timer timer;
     bool is_sent, is_finished;
-    int status;
     void (*cb)(struct rpc_join_request *req, int status);
 };
 

@@ -19,7 +19,7 @@ static void on_closed(void *data)
 {
     struct rpc_join_request *req = data;
     frame_reader_close(&req->reader);
-    req->cb(req, req->status);
+    req->cb(req, req->error.code);
 }
 
 static void on_not_started(struct env_timer *timer)
@@ -32,8 +32,8 @@ static void finish(struct rpc_join_request *req, int status, const char *reason)
     if (req->is_finished)
         return;
     req->is_finished = true;
-    req->status = status;
-    snprintf(req->reason, sizeof req->reason, "%s", reason);
+    if (status != 0)
+        error_set(&req->error, status, "%s", reason);
     env_timer_stop(req->env, &req->timer);
     if (req->stream != NULL)
         env_stream_close(req->stream, on_closed, req);
@@ -84,20 +84,20 @@ static void on_tls_established(struct env_write *write, int status)
 /* A node sends nothing to a connection that it does not accept, so this side can only name likely causes. */
 static void on_broken(struct rpc_join_request *req, int status)
 {
-    char reason[sizeof req->reason];
+    struct error error;
     if (req->credentials != NULL && status == ERR_TLS)
-        snprintf(
-            reason, sizeof reason,
+        error_set(
+            &error, status,
             "TLS failed (%s): this node needs the cluster's peer-secret-file or a certificate of its CA, "
             "and neither if the cluster has peer-security off",
             tls_stream_failure(req->stream));
     else
-        snprintf(reason, sizeof reason,
-                 "it closed the connection; its log has the reason. Check that this is a peer port, that the "
-                 "node runs this version, and that this node has the cluster's %s",
-                 req->credentials != NULL ? "peer-security"
-                                          : "peer-secret-file or certificate, if it uses one");
-    finish(req, status, reason);
+        error_set(
+            &error, status,
+            "it closed the connection; its log has the reason. Check that this is a peer port, that the "
+            "node runs this version, and that this node has the cluster's %s",
+            req->credentials != NULL ? "peer-security" : "peer-secret-file or certificate, if it uses one");
+    finish(req, status, error.message);
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
@@ -162,6 +162,7 @@ void rpc_join_send(struct rpc_join_request *req, const struct address *member,
 {
     req->cb = cb;
     req->response = NULL;
+    error_clear(&req->error);
     req->was_connected = req->is_sent = req->is_finished = false;
     frame_reader_init(&req->reader, NULL, native_frame_end, RESPONSE_SIZE_MAX);
     int rv = env_connect(req->env, member->host, member->port, CONNECT_TIMEOUT_MS * NS_PER_MS, &req->stream,

@@ -276,15 +276,15 @@ static void on_tls_established(struct env_write *req, int status)
     struct tls_wait *wait = container_of(req, struct tls_wait, req);
     struct rpc_peer *p = wait->peer;
     bool is_current = req->data == p->stream;
-    char message[400];
+    struct error error;
     free(wait);
     if (!is_current || status != 0)
         return; /* The read callback handles a failed handshake. */
-    if (security_check_identity(p->rpc, p->stream, p->id, message, sizeof message)) {
+    if (security_check_identity(p->rpc, p->stream, p->id, &error) == 0) {
         send_hello(p);
         return;
     }
-    log_tls_failure(p, message);
+    log_tls_failure(p, error.message);
     p->backoff_ms = BACKOFF_MAX_MS;
     peer_fail(p, ERR_NODE_MISMATCH, "tls");
 }
@@ -314,12 +314,11 @@ static void log_rejection(struct rpc_peer *p, const char *reason)
 static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     struct rpc *rpc = p->rpc;
-    char message[200];
-    int status = rpc_check_feature_levels(rpc, p->id, r->min_feature_level, r->max_feature_level, message,
-                                          sizeof message);
+    struct error error;
+    int status = rpc_check_feature_levels(rpc, p->id, r->min_feature_level, r->max_feature_level, &error);
     if (status == 0)
         return true;
-    log_rejection(p, message);
+    log_rejection(p, error.message);
     p->backoff_ms = BACKOFF_MAX_MS;
     peer_fail(p, status, "hello");
     return false;

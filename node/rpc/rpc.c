@@ -222,29 +222,27 @@ void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const 
 /* ---- feature levels ---- */
 
 int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
-                             char *message, size_t size)
+                             struct error *error)
 {
     const struct feature_range own = rpc->feature_levels;
     const struct feature_range peer = {min, max};
     if (peer.max >= own.min && own.max >= peer.min)
         return 0;
     bool peer_is_older = peer.max < own.min;
-    snprintf(
-        message, size,
+    return error_set(
+        error, ERR_UNSUPPORTED_VERSION,
         "the cluster needs feature level %u, but node %u supports only level %u: install the version that "
         "the other nodes run",
         peer_is_older ? own.min : peer.min, host_of_node(peer_is_older ? node_id : rpc->options.node_id),
         peer_is_older ? peer.max : own.max);
-    return ERR_UNSUPPORTED_VERSION;
 }
 
-bool rpc_is_too_old(const struct rpc *rpc, char *message, size_t size)
+bool rpc_is_too_old(const struct rpc *rpc, struct error *error)
 {
     LIST_FOR_EACH (node, &rpc->peers) {
         const struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         if (p->max_feature_level > rpc->feature_levels.max &&
-            rpc_check_feature_levels(rpc, p->id, p->min_feature_level, p->max_feature_level, message, size) !=
-                0)
+            rpc_check_feature_levels(rpc, p->id, p->min_feature_level, p->max_feature_level, error) != 0)
             return true;
     }
     return false;

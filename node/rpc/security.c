@@ -45,11 +45,12 @@ uint32_t security_certified_node(const struct env_stream *stream, const char *cl
     return id;
 }
 
-bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
-                             char *message, size_t size)
+int security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
+                            struct error *error)
 {
     if (!tls_stream_is_encrypted(stream) || tls_stream_used_psk(stream))
-        return true;
+        return 0;
+
     uint32_t named = 0;
     char name[TLS_NAME_SIZE];
     int rv;
@@ -59,19 +60,21 @@ bool security_check_identity(const struct rpc *rpc, const struct env_stream *str
         if (id == 0)
             continue;
         if (node_id == 0 || id == host_of_node(node_id))
-            return true;
+            return 0;
         named = id;
     }
+
     if (named != 0)
-        snprintf(message, size, "the certificate belongs to node %u, not to node %u: check peers and node-id",
-                 named, host_of_node(node_id));
-    else if (tls_stream_certificate_name(stream, TLS_NAME_URI, 0, name) == 0 ||
-             tls_stream_certificate_name(stream, TLS_NAME_SUBJECT, 0, name) == 0)
-        snprintf(message, size, "the certificate of %.200s does not belong to a peer in cluster %s", name,
-                 rpc->cluster_id);
-    else
-        snprintf(message, size, "the certificate does not belong to a peer in cluster %s", rpc->cluster_id);
-    return false;
+        return error_set(error, ERR_NODE_MISMATCH,
+                         "the certificate belongs to node %u, not to node %u: check peers and node-id", named,
+                         host_of_node(node_id));
+    if (tls_stream_certificate_name(stream, TLS_NAME_URI, 0, name) == 0 ||
+        tls_stream_certificate_name(stream, TLS_NAME_SUBJECT, 0, name) == 0)
+        return error_set(error, ERR_NODE_MISMATCH,
+                         "the certificate of %.200s does not belong to a peer in cluster %s", name,
+                         rpc->cluster_id);
+    return error_set(error, ERR_NODE_MISMATCH, "the certificate does not belong to a peer in cluster %s",
+                     rpc->cluster_id);
 }
 
 /* ---- rejections ---- */

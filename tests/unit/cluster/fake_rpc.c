@@ -350,8 +350,8 @@ void fake_rpc_notify_observers(struct fake_world *w, uint32_t node_id)
     }
 }
 
-bool rpc_is_too_old(const struct rpc *rpc, char *message, size_t size)
+bool rpc_is_too_old(const struct rpc *rpc, struct error *error)
 {
-    (void)rpc, (void)message, (void)size;
+    (void)rpc, (void)error;
     return false;
 }
