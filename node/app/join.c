@@ -270,8 +270,7 @@ static int prepare(struct node_join *j, struct error *error)
     if (rv == 0)
         rv = keyring_open(j->env, j->logger, &j->metrics, &j->config, &j->keyring, error);
     if (rv == 0)
-        rv = data_dir_open_to_join(j->env, j->config.data_dir, &j->data_dir, error->message,
-                                   sizeof error->message);
+        rv = data_dir_open_to_join(j->env, j->config.data_dir, &j->data_dir, error);
     /* A node that could not start afterwards would stay in the cluster as a node that is down. */
     for (uint32_t core = 0; rv == 0 && (core == 0 || core < j->config.cores); core++)
         rv = listeners_check_ports(j->env, &j->config, core, error);

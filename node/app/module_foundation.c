@@ -7,8 +7,8 @@
 #include "node/app/node_events.h"
 #include "node/archive/remote/location.h"
 #include "node/bucket/bucket.h"
-#include "node/env/host_shared.h"
 #include "node/env/corruption.h"
+#include "node/env/host_shared.h"
 #include "node/remote/store.h"
 #include "node/service/assembly/assembly.h"
 #include "node/session/login/login.h"
@@ -71,11 +71,14 @@ static int open_data_dir(struct module_start *s)
 {
     struct node *n = s->node;
     int rv = data_dir_open(n->env, n->config.data_dir, n->config.node_id, n->config.cluster_id, &n->data_dir,
-                           s->error->message, sizeof s->error->message);
-    if (rv == 0 && s->error->message[0] != '\0') {
-        char quoted[300];
+                           s->error);
+    if (rv == 0 && data_dir_has_restored_identity(n->data_dir)) {
+        char reason[300], quoted[300];
+        snprintf(reason, sizeof reason,
+                 "%.200s/identity was corrupt or missing and has been restored from the journal's header",
+                 n->config.data_dir);
         LOG(n->logger, LOG_WARN, "the data directory has been repaired", "reason=%s",
-            logger_quote(quoted, sizeof quoted, s->error->message));
+            logger_quote(quoted, sizeof quoted, reason));
     }
     return rv;
 }
@@ -277,7 +280,7 @@ static int open_journal(struct module_start *s)
                                             .durable = node_on_journal_durable,
                                             .failed = node_on_journal_failed,
                                             .data = n};
-    int rv = journal_open(&options, &n->journal, s->error->message, sizeof s->error->message);
+    int rv = journal_open(&options, &n->journal, s->error);
     if (rv == 0)
         journal_stagger(n->journal, core_of_node(n->config.node_id), n->config.core_count);
     return rv;
@@ -306,7 +309,7 @@ static int open_wal(struct module_start *s)
                                         .core = core_of_node(n->config.node_id),
                                         .failed = node_on_wal_failed,
                                         .data = n};
-    return wal_open(&options, &n->wal, s->error->message, sizeof s->error->message);
+    return wal_open(&options, &n->wal, s->error);
 }
 
 static void stop_wal(struct node *n)

@@ -402,7 +402,7 @@ static int run_on_journal(struct repair_run *r, struct logger *logger)
                                             .durable = on_journal_durable,
                                             .failed = on_journal_failed,
                                             .data = r};
-    int rv = journal_open(&options, &r->journal, r->error->message, sizeof r->error->message);
+    int rv = journal_open(&options, &r->journal, r->error);
     if (rv != 0)
         return rv;
     rv = run_command(r);
@@ -422,8 +422,7 @@ static int64_t wall_ms(void *data)
 static int repair_directory(struct repair_run *r)
 {
     const struct node_config *c = r->config;
-    int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->error->message,
-                           sizeof r->error->message);
+    int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->error);
     if (rv != 0)
         return rv;
     struct logger *logger = logger_create(STDERR_FILENO, c->node_id, c->log_level, wall_ms, r->env);

@@ -169,8 +169,7 @@ int config_identify(struct env *env, struct node_config *config, struct error *e
 {
     struct identity found;
     int status = data_dir_read_identity(env, config->data_dir, &found);
-    if (status != ERR_INVALID_ARGUMENT &&
-        core_dirs_check_version(env, config->data_dir, error->message, sizeof error->message) != 0)
+    if (status != ERR_INVALID_ARGUMENT && core_dirs_check_version(env, config->data_dir, error) != 0)
         return ERR_UNSUPPORTED_VERSION;
     if (status == 0)
         return identify_from_directory(env, config, &found, error);

@@ -176,7 +176,7 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
         return;
     LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is corrupt",
         "group=%s index=%llu reason=%s", g->name, (unsigned long long)recovery->corrupt_index,
-        logger_quote(quoted, sizeof quoted, recovery->message));
+        logger_quote(quoted, sizeof quoted, recovery->corruption));
     if (!state->corrupt)
         journal_put_corrupt(g->consensus->options.journal, g->id, true);
 }
@@ -226,7 +226,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     struct raft_group *g = container_of(req, struct raft_group, life.open_req);
     struct journal_group state;
     if (status != 0) {
-        finish_open(g, status, recovery->message);
+        finish_open(g, status, error_describe(recovery->error));
         return;
     }
     g->log = log;

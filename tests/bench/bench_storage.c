@@ -112,7 +112,7 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     struct writer *w = req->data;
 
     if (status != 0)
-        fprintf(stderr, "%s\n", recovery->message);
+        fprintf(stderr, "%s\n", error_describe(recovery->error));
     ASSERT(status == 0);
     w->log = log;
     w->bench->open++;

@@ -29,10 +29,10 @@ static bool open_and_close(struct scratch *s, const char *path)
     struct journal_options options = {
         .env = s->env, .path = path, .durable = on_durable, .failed = on_failed};
     struct journal *journal = NULL;
-    char message[256] = "";
+    struct error error;
     bool closed = false;
-    if (journal_open(&options, &journal, message, sizeof(message)) != 0) {
-        ASSERT(message[0] != '\0');
+    if (journal_open(&options, &journal, &error) != 0) {
+        ASSERT(error.message[0] != '\0');
         return false;
     }
     journal_close(journal, on_closed, &closed);

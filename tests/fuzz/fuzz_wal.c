@@ -58,13 +58,13 @@ static void write_journal(const struct node *n)
 
 static void write_files(struct node *n, const uint8_t *data, size_t size)
 {
-    char message[256], name[FORMAT_PATH_MAX];
+    struct error error;
+    char name[FORMAT_PATH_MAX];
     scratch_path(n->scratch, "data", n->directory, sizeof(n->directory));
     format_path(n->wal, n->directory, "wal");
     wal_file_path(n->file, n->wal, n->state.first_file);
     wal_file_path(name, "data/wal", n->state.first_file);
-    ASSERT(data_dir_open(n->scratch->env, n->directory, 1, "fuzz", &n->data_dir, message, sizeof(message)) ==
-           0);
+    ASSERT(data_dir_open(n->scratch->env, n->directory, 1, "fuzz", &n->data_dir, &error) == 0);
     ASSERT(env_dir_create(n->scratch->env, n->wal) == 0);
     scratch_write(n->scratch, name, data, size);
     write_journal(n);
@@ -92,9 +92,9 @@ static void inspect(const struct node *n, const char *path)
 {
     static const struct inspect_callbacks callbacks = {.record = on_record};
     struct inspect_summary summary;
-    char message[256];
-    int status = inspect_path(n->scratch->env, path, &callbacks, NULL, &summary, message, sizeof(message));
-    ASSERT(status == 0 || message[0] != '\0');
+    struct error error;
+    int status = inspect_path(n->scratch->env, path, &callbacks, NULL, &summary, &error);
+    ASSERT(status == 0 || error.message[0] != '\0');
 }
 
 static struct wal_replica replay(const struct node *n)
@@ -105,7 +105,7 @@ static struct wal_replica replay(const struct node *n)
                            .data_dir = n->data_dir,
                            .replicas = &replica,
                            .replica_count = 1};
-    ASSERT(wal_replay_run(&r) == 0 || r.message[0] != '\0');
+    ASSERT(wal_replay_run(&r) == 0 || r.error.message[0] != '\0');
     return replica;
 }
 

@@ -436,13 +436,13 @@ static void print_summary(const struct printer *p, const struct inspect_summary 
 static int inspect(const struct cli_command *self, const char *path, struct printer *printer,
                    const struct inspect_callbacks *callbacks)
 {
-    char message[MESSAGE_SIZE] = "";
+    struct error error;
     struct inspect_summary summary = {0};
     struct env *env = env_uv_create(0);
-    int status = inspect_path(env, path, callbacks, printer, &summary, message, sizeof(message));
+    int status = inspect_path(env, path, callbacks, printer, &summary, &error);
     env_destroy(env);
     if (status != 0) {
-        cli_error(self, "%s", message[0] != 0 ? message : error_text(status));
+        cli_error(self, "%s", error_describe(&error));
         return CLI_FAILED;
     }
     print_summary(printer, &summary);

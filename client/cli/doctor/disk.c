@@ -114,8 +114,7 @@ static bool check_owner(struct doctor_report *r, const struct node_config *confi
     if (status == 0) {
         /* A node that must still join has no cluster id, and any id fits its empty directory. */
         const char *cluster_id = node.cluster_id[0] != 0 ? node.cluster_id : "unknown";
-        status =
-            data_dir_check(env, node.data_dir, node.node_id, cluster_id, error.message, sizeof error.message);
+        status = data_dir_check(env, node.data_dir, node.node_id, cluster_id, &error);
     }
     env_destroy(env);
     if (status == 0) {

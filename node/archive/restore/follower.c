@@ -626,8 +626,7 @@ static int open_filler(struct archive_follower *f, struct error *error)
                                             .owner = data_dir_owner(o->data_dir),
                                             .failed = on_journal_failed,
                                             .data = f};
-    int status = journal_open(&journal, &f->journal, error->message, sizeof error->message);
-    error->code = status;
+    int status = journal_open(&journal, &f->journal, error);
     if (status != 0) {
         f->journal = NULL;
         if (status == ERR_CORRUPT)

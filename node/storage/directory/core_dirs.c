@@ -36,7 +36,7 @@ uint64_t core_dirs_list(struct env *env, const char *data_dir)
     return cores;
 }
 
-int core_dirs_check_version(struct env *env, const char *data_dir, char *message, size_t message_size)
+int core_dirs_check_version(struct env *env, const char *data_dir, struct error *error)
 {
     char path[FORMAT_PATH_MAX];
     uint64_t cores = core_dirs_list(env, data_dir) | 1;
@@ -44,7 +44,7 @@ int core_dirs_check_version(struct env *env, const char *data_dir, char *message
     for (uint32_t core = 0; status == 0 && core < HOST_CORES_MAX; core++) {
         if (cores & UINT64_C(1) << core) {
             core_dir_path(data_dir, core, path);
-            status = identity_check_version(env, path, message, message_size);
+            status = identity_check_version(env, path, error);
         }
     }
     return status;

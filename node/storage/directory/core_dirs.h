@@ -13,7 +13,7 @@ void core_dir_path(const char *data_dir, uint32_t core, char out[FORMAT_PATH_MAX
 /* Returns a bit for each core above 0 that has a directory, including the cores that no longer run. */
 uint64_t core_dirs_list(struct env *env, const char *data_dir);
 /* Applies identity_check_version to the directories of all cores, whose levels differ during an upgrade. */
-int core_dirs_check_version(struct env *env, const char *data_dir, char *message, size_t message_size);
+int core_dirs_check_version(struct env *env, const char *data_dir, struct error *error);
 /* Creates the directory of the core `identity->node_id`, unless it has one. Can be repeated after a crash at
  * any point. Returns 0 or an I/O error, like the next function. */
 int core_dir_create(struct env *env, const char *data_dir, const struct identity *identity);

@@ -8,7 +8,6 @@
 #include "proto/directory_advice.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,28 +20,12 @@ struct data_dir {
     struct identity identity; /* The identity as stored on disk. */
     uint64_t owner;
     struct env_file *lock;
+    bool has_restored_identity;
 };
 
-/* The caller's buffer for an error message. */
-struct error_buffer {
-    char *message;
-    size_t size;
-};
-
-__attribute__((format(printf, 3, 4))) static int set_error(const struct error_buffer *c, int status,
-                                                           const char *format, ...)
+static int data_dir_error_not_directory(const struct data_dir *d, int status, struct error *error)
 {
-    va_list arguments;
-
-    va_start(arguments, format);
-    vsnprintf(c->message, c->size, format, arguments);
-    va_end(arguments);
-    return status;
-}
-
-static int data_dir_error_not_directory(const struct data_dir *d, int status, const struct error_buffer *c)
-{
-    return set_error(c, status, "%s or one of its parents is a file: choose a directory", d->path);
+    return error_set(error, status, "%s or one of its parents is a file: choose a directory", d->path);
 }
 
 /* ---- opening ---- */
@@ -87,7 +70,7 @@ static int data_dir_sync_parent(const struct data_dir *d)
     return status == ERR_PERMISSION ? 0 : status;
 }
 
-static int data_dir_check_empty(const struct data_dir *d, const struct error_buffer *c)
+static int data_dir_check_empty(const struct data_dir *d, struct error *error)
 {
     struct listing listing = {0};
     int status = env_dir_list(d->env, d->path, listing_entry, &listing);
@@ -95,11 +78,11 @@ static int data_dir_check_empty(const struct data_dir *d, const struct error_buf
     if (status == ERR_NOT_FOUND)
         return 0;
     if (status != 0)
-        return set_error(c, status, "cannot read %s: %s%s", d->path, error_text(status),
+        return error_set(error, status, "cannot read %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
     if (listing.foreign > 0)
-        return set_error(
-            c, ERR_EXISTS,
+        return error_set(
+            error, ERR_EXISTS,
             "%s is not empty and is not a Flotilla data directory (it has \"%s\" but no \"identity\"): "
             "choose an empty directory",
             d->path, listing.example);
@@ -112,10 +95,12 @@ static int data_dir_remove_addresses(const struct data_dir *d)
 
     format_path(path, d->path, "addresses");
     int status = env_remove(d->env, path);
-    return status == ERR_NOT_FOUND ? 0 : status == 0 ? env_dir_sync(d->env, d->path) : status;
+    if (status == ERR_NOT_FOUND)
+        return 0;
+    return status == 0 ? env_dir_sync(d->env, d->path) : status;
 }
 
-static int data_dir_bind(struct data_dir *d, const struct error_buffer *c)
+static int data_dir_bind(struct data_dir *d, struct error *error)
 {
     int status = data_dir_sync_parent(d);
 
@@ -125,7 +110,7 @@ static int data_dir_bind(struct data_dir *d, const struct error_buffer *c)
     if (status == 0)
         status = identity_write(d->env, d->path, &d->identity);
     if (status != 0)
-        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+        return error_set(error, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
     return 0;
 }
@@ -170,31 +155,31 @@ static bool data_dir_has_replicas(const struct data_dir *d)
 
 /* Rejects a directory that has replicas but no journal. The journal holds the votes, so the node could vote
  * twice in one term. */
-static int data_dir_check_journal(const struct data_dir *d, const struct error_buffer *c)
+static int data_dir_check_journal(const struct data_dir *d, struct error *error)
 {
     bool is_ours;
 
     if (data_dir_find_journal(d, &is_ours) != ERR_NOT_FOUND || !data_dir_has_replicas(d))
         return 0;
-    return set_error(c, ERR_CORRUPT,
+    return error_set(error, ERR_CORRUPT,
                      "%s is missing although there are replicas in %s: restore it if you can. " REFILL_ADVICE,
                      d->journal_path, d->path);
 }
 
 static int data_dir_check_identity(const struct data_dir *d, const struct identity *found,
-                                   const struct identity *wanted, const struct error_buffer *c)
+                                   const struct identity *wanted, struct error *error)
 {
     if (strcmp(found->cluster_id, wanted->cluster_id) != 0)
-        return set_error(
-            c, ERR_CLUSTER_MISMATCH,
+        return error_set(
+            error, ERR_CLUSTER_MISMATCH,
             "%s belongs to cluster \"%s\", not \"%s\": correct cluster-id, or choose another directory",
             d->path, found->cluster_id, wanted->cluster_id);
     if (found->node_id != wanted->node_id)
-        return set_error(c, ERR_NODE_MISMATCH,
+        return error_set(error, ERR_NODE_MISMATCH,
                          "%s belongs to node %" PRIu32 ", not %" PRIu32
                          ": use its own node id, or another directory",
                          d->path, found->node_id, wanted->node_id);
-    return data_dir_check_journal(d, c);
+    return data_dir_check_journal(d, error);
 }
 
 static bool data_dir_is_ours(const struct data_dir *d)
@@ -204,16 +189,16 @@ static bool data_dir_is_ours(const struct data_dir *d)
     return data_dir_find_journal(d, &is_ours) == 0 && is_ours;
 }
 
-static int data_dir_restore_identity(struct data_dir *d, const struct error_buffer *c)
+static int data_dir_restore_identity(struct data_dir *d, struct error *error)
 {
     int status = identity_write(d->env, d->path, &d->identity);
 
     if (status != 0)
-        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+        return error_set(error, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
     corruption_note(d->env, CORRUPTION_REPAIRED, "the identity file", d->path);
-    return set_error(
-        c, 0, "%s/identity was corrupt or missing and has been restored from the journal's header", d->path);
+    d->has_restored_identity = true;
+    return 0;
 }
 
 static int data_dir_read_copy(const struct data_dir *d, struct identity *copy)
@@ -240,11 +225,11 @@ static void data_dir_update_copy(const struct data_dir *d)
 
 /* Rejects a directory of another version. Without the identity, only its copy shows the version, because the
  * journal's header is the same at every feature level. Changes nothing on disk. */
-static int data_dir_check_version(const struct data_dir *d, const struct error_buffer *c)
+static int data_dir_check_version(const struct data_dir *d, struct error *error)
 {
     char path[FORMAT_PATH_MAX];
     struct identity found;
-    int status = identity_check_version(d->env, d->path, c->message, c->size);
+    int status = identity_check_version(d->env, d->path, error);
 
     if (status != 0)
         return status;
@@ -253,7 +238,7 @@ static int data_dir_check_version(const struct data_dir *d, const struct error_b
     if ((status != ERR_NOT_FOUND && status != ERR_CORRUPT) || data_dir_read_copy(d, &found) == 0 ||
         !data_dir_is_ours(d))
         return 0;
-    return set_error(c, ERR_UNSUPPORTED_VERSION,
+    return error_set(error, ERR_UNSUPPORTED_VERSION,
                      "%s and its copy are missing or corrupt, so the directory's feature level is unknown: "
                      "restore the file from a backup if you can; nothing was changed. " REFILL_ADVICE,
                      path);
@@ -262,8 +247,8 @@ static int data_dir_check_version(const struct data_dir *d, const struct error_b
 enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
 
 /* Finds the owner and the feature level. Changes nothing on disk. */
-static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted,
-                               const struct error_buffer *c, enum data_dir_owned *owned)
+static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted, enum data_dir_owned *owned,
+                               struct error *error)
 {
     char path[FORMAT_PATH_MAX];
     struct identity found;
@@ -279,35 +264,36 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
     }
     if (status == ERR_NOT_FOUND) {
         *owned = NOT_OWNED;
-        return data_dir_check_empty(d, c);
+        return data_dir_check_empty(d, error);
     }
     if (status == ERR_CORRUPT)
-        return set_error(c, status, "%s is corrupt (its checksum does not match): restore it from a backup",
-                         path);
+        return error_set(error, status,
+                         "%s is corrupt (its checksum does not match): restore it from a backup", path);
     if (status == ERR_INVALID_ARGUMENT)
-        return data_dir_error_not_directory(d, status, c);
+        return data_dir_error_not_directory(d, status, error);
     if (status != 0)
-        return set_error(c, status, "cannot read %s: %s%s", path, error_text(status),
+        return error_set(error, status, "cannot read %s: %s%s", path, error_text(status),
                          data_dir_advice(status));
     d->identity.feature_level = found.feature_level;
     d->identity.directory_id = found.directory_id;
-    return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
-                                                            : data_dir_check_identity(d, &found, wanted, c);
+    return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED)
+               ? 0
+               : data_dir_check_identity(d, &found, wanted, error);
 }
 
-static int data_dir_identify(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
+static int data_dir_identify(struct data_dir *d, const struct identity *wanted, struct error *error)
 {
     enum data_dir_owned owned;
-    int status = data_dir_read_owner(d, wanted, c, &owned);
+    int status = data_dir_read_owner(d, wanted, &owned, error);
 
     if (status != 0)
         return status;
     if (owned != OWNED_BY_US)
-        return owned == NOT_OWNED ? data_dir_bind(d, c) : data_dir_restore_identity(d, c);
+        return owned == NOT_OWNED ? data_dir_bind(d, error) : data_dir_restore_identity(d, error);
     return 0;
 }
 
-static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
+static int data_dir_lock(struct data_dir *d, struct error *error)
 {
     char path[FORMAT_PATH_MAX];
 
@@ -315,40 +301,40 @@ static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
     int status = env_file_open(d->env, path, ENV_WRITE | ENV_CREATE, &d->lock);
     if (status != 0) {
         d->lock = NULL;
-        return set_error(c, status, "cannot open %s: %s%s", path, error_text(status),
+        return error_set(error, status, "cannot open %s: %s%s", path, error_text(status),
                          data_dir_advice(status));
     }
     status = env_file_lock(d->lock);
     if (status == ERR_LOCKED)
-        return set_error(c, status,
+        return error_set(error, status,
                          "%s is in use by another process: stop it first, or choose another directory",
                          d->path);
     if (status != 0)
-        return set_error(c, status, "cannot lock %s: %s", path, error_text(status));
+        return error_set(error, status, "cannot lock %s: %s", path, error_text(status));
     return 0;
 }
 
-static int data_dir_acquire(struct data_dir *d, const struct error_buffer *c)
+static int data_dir_acquire(struct data_dir *d, struct error *error)
 {
     int status = env_dir_create(d->env, d->path);
 
     if (status == ERR_EXISTS || status == ERR_INVALID_ARGUMENT)
-        return data_dir_error_not_directory(d, status, c);
+        return data_dir_error_not_directory(d, status, error);
     if (status != 0)
-        return set_error(c, status, "cannot create data directory %s: %s%s", d->path, error_text(status),
+        return error_set(error, status, "cannot create data directory %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
-    return data_dir_lock(d, c);
+    return data_dir_lock(d, error);
 }
 
-static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
+static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, struct error *error)
 {
     /* Locking may create a file, and a directory of another version must stay untouched. */
-    int status = data_dir_check_version(d, c);
+    int status = data_dir_check_version(d, error);
 
     if (status == 0)
-        status = data_dir_acquire(d, c);
+        status = data_dir_acquire(d, error);
     if (status == 0)
-        status = data_dir_identify(d, wanted, c);
+        status = data_dir_identify(d, wanted, error);
     if (status != 0)
         return status;
     data_dir_update_copy(d);
@@ -359,17 +345,15 @@ static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, c
         /* The previous process may have been killed before it synced new directories. */
         status = env_dir_sync(d->env, d->groups_path);
     if (status != 0)
-        return set_error(c, status, "cannot create %s: %s%s", d->groups_path, error_text(status),
+        return error_set(error, status, "cannot create %s: %s%s", d->groups_path, error_text(status),
                          data_dir_advice(status));
     return 0;
 }
 
-static int data_dir_allocate(struct env *env, const char *path, struct data_dir **dir,
-                             const struct error_buffer *c)
+static int data_dir_allocate(struct env *env, const char *path, struct data_dir **dir, struct error *error)
 {
-    c->message[0] = '\0';
     if (path[0] == '\0' || strlen(path) > FORMAT_DIRECTORY_MAX - 64)
-        return set_error(c, ERR_INVALID_ARGUMENT,
+        return error_set(error, ERR_INVALID_ARGUMENT,
                          "the data directory's path is empty or longer than %d bytes",
                          FORMAT_DIRECTORY_MAX - 64);
 
@@ -383,16 +367,16 @@ static int data_dir_allocate(struct env *env, const char *path, struct data_dir 
 }
 
 static int data_dir_create(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
-                           struct identity *wanted, struct data_dir **dir, const struct error_buffer *c)
+                           struct identity *wanted, struct data_dir **dir, struct error *error)
 {
     if (cluster_id[0] == '\0' || strlen(cluster_id) > IDENTITY_CLUSTER_MAX ||
         strchr(cluster_id, '\n') != NULL)
-        return set_error(c, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
+        return error_set(error, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
                          IDENTITY_CLUSTER_MAX);
     *wanted = (struct identity){.feature_level = FEATURE_LEVEL_MIN, .node_id = node_id};
     snprintf(wanted->cluster_id, sizeof(wanted->cluster_id), "%s", cluster_id);
 
-    int status = data_dir_allocate(env, path, dir, c);
+    int status = data_dir_allocate(env, path, dir, error);
     if (status == 0) {
         (*dir)->identity = *wanted;
         (*dir)->owner = identity_owner(wanted);
@@ -401,16 +385,15 @@ static int data_dir_create(struct env *env, const char *path, uint32_t node_id, 
 }
 
 int data_dir_open(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
-                  struct data_dir **dir, char *message, size_t message_size)
+                  struct data_dir **dir, struct error *error)
 {
-    struct error_buffer c = {message, message_size};
     struct identity wanted;
     struct data_dir *d;
-    int status = data_dir_create(env, path, node_id, cluster_id, &wanted, &d, &c);
+    int status = data_dir_create(env, path, node_id, cluster_id, &wanted, &d, error);
 
     if (status != 0)
         return status;
-    status = data_dir_prepare(d, &wanted, &c);
+    status = data_dir_prepare(d, &wanted, error);
     if (status != 0)
         data_dir_close(d);
     else
@@ -418,20 +401,19 @@ int data_dir_open(struct env *env, const char *path, uint32_t node_id, const cha
     return status;
 }
 
-int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
-                   size_t message_size)
+int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
+                   struct error *error)
 {
-    struct error_buffer c = {message, message_size};
     struct identity wanted;
     struct data_dir *d;
     enum data_dir_owned owned;
-    int status = data_dir_create(env, path, node_id, cluster_id, &wanted, &d, &c);
+    int status = data_dir_create(env, path, node_id, cluster_id, &wanted, &d, error);
 
     if (status != 0)
         return status;
-    status = data_dir_check_version(d, &c);
+    status = data_dir_check_version(d, error);
     if (status == 0)
-        status = data_dir_read_owner(d, &wanted, &c, &owned);
+        status = data_dir_read_owner(d, &wanted, &owned, error);
     data_dir_close(d);
     return status;
 }
@@ -459,6 +441,11 @@ const char *data_dir_journal_path(const struct data_dir *dir)
     return dir->journal_path;
 }
 
+bool data_dir_has_restored_identity(const struct data_dir *dir)
+{
+    return dir->has_restored_identity;
+}
+
 uint64_t data_dir_owner(const struct data_dir *dir)
 {
     return dir->owner;
@@ -483,9 +470,8 @@ static int data_dir_find_identity(const struct data_dir *d, struct identity *ide
 
 int data_dir_read_identity(struct env *env, const char *path, struct identity *identity)
 {
-    char ignored[1];
     struct data_dir *d;
-    int status = data_dir_allocate(env, path, &d, &(struct error_buffer){ignored, sizeof(ignored)});
+    int status = data_dir_allocate(env, path, &d, NULL);
 
     if (status != 0)
         return status;
@@ -494,12 +480,12 @@ int data_dir_read_identity(struct env *env, const char *path, struct identity *i
     return status;
 }
 
-static int data_dir_begin_join(struct data_dir *d, const struct error_buffer *c)
+static int data_dir_begin_join(struct data_dir *d, struct error *error)
 {
-    int status = data_dir_acquire(d, c);
+    int status = data_dir_acquire(d, error);
 
     if (status == 0)
-        status = data_dir_check_empty(d, c);
+        status = data_dir_check_empty(d, error);
     if (status != 0)
         return status;
     if (data_dir_read_copy(d, &d->identity) != 0)
@@ -511,21 +497,19 @@ static int data_dir_begin_join(struct data_dir *d, const struct error_buffer *c)
     if (status == 0)
         status = identity_write_copy(d->env, d->path, &d->identity);
     if (status != 0)
-        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+        return error_set(error, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
     return 0;
 }
 
-int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, char *message,
-                          size_t message_size)
+int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, struct error *error)
 {
-    struct error_buffer c = {message, message_size};
     struct data_dir *d;
-    int status = data_dir_allocate(env, path, &d, &c);
+    int status = data_dir_allocate(env, path, &d, error);
 
     if (status != 0)
         return status;
-    status = data_dir_begin_join(d, &c);
+    status = data_dir_begin_join(d, error);
     if (status != 0)
         data_dir_close(d);
     else

@@ -22,22 +22,22 @@ struct data_dir;
 
 /* Opens and locks the directory, blocking. A missing or empty directory is initialized with this identity; an
  * existing one is checked against it. On failure, returns an error such as ERR_LOCKED, ERR_NODE_MISMATCH,
- * ERR_CLUSTER_MISMATCH, ERR_PERMISSION or ERR_CORRUPT, and `message` gives the cause and the remedy. On
- * success, `message` is empty or describes a repair. */
+ * ERR_CLUSTER_MISMATCH, ERR_PERMISSION or ERR_CORRUPT, with the cause and the remedy. */
 int data_dir_open(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
-                  struct data_dir **dir, char *message, size_t message_size);
+                  struct data_dir **dir, struct error *error);
+/* Returns true if data_dir_open found the identity file corrupt or missing, and restored it. */
+bool data_dir_has_restored_identity(const struct data_dir *dir);
 /* Checks whether data_dir_open would accept the directory for this node, with the same errors and messages.
  * It blocks, changes nothing, and also works on a directory that is in use. */
-int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
-                   size_t message_size);
+int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
+                   struct error *error);
 /* Reads the identity or its copy, blocking and without the lock. Returns ERR_NOT_FOUND if the directory
  * belongs to no node yet. data_dir_open explains every other error. */
 int data_dir_read_identity(struct env *env, const char *path, struct identity *identity);
 
 /* Opens and locks a directory that belongs to no node yet, with the errors of data_dir_open. It durably
  * stores a random directory id, unless an earlier attempt to join has done so. */
-int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, char *message,
-                          size_t message_size);
+int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, struct error *error);
 /* Durably stores the ids and the feature level, blocking. The directory keeps its directory id. */
 int data_dir_complete_join(struct data_dir *dir, const struct identity *identity);
 uint64_t data_dir_directory_id(const struct data_dir *dir); /* Returns 0 for a bootstrap member. */

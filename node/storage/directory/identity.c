@@ -52,7 +52,7 @@ int identity_read(struct env *env, const char *path, struct identity *id)
     return is_known && is_supported(env, id->feature_level) ? 0 : ERR_UNSUPPORTED_VERSION;
 }
 
-int identity_check_version(struct env *env, const char *directory, char *message, size_t message_size)
+int identity_check_version(struct env *env, const char *directory, struct error *error)
 {
     char path[FORMAT_PATH_MAX];
     struct identity id;
@@ -66,17 +66,15 @@ int identity_check_version(struct env *env, const char *directory, char *message
     if (status != ERR_UNSUPPORTED_VERSION)
         return 0;
     if (id.feature_level != 0 && !is_supported(env, id.feature_level))
-        snprintf(message, message_size,
-                 "%s needs feature level %" PRIu32 ", and this program supports levels %d to %" PRIu32
-                 ": run the version that the other nodes of the cluster run; nothing was changed",
-                 directory, id.feature_level, FEATURE_LEVEL_MIN, env_max_feature_level(env));
-    else
-        snprintf(
-            message, message_size,
-            "%s has the data format of another version of Flotilla, either before 1.0 or later than this "
-            "program: run the version that wrote it, or choose another directory; nothing was changed",
-            directory);
-    return status;
+        return error_set(error, status,
+                         "%s needs feature level %" PRIu32 ", and this program supports levels %d to %" PRIu32
+                         ": run the version that the other nodes of the cluster run; nothing was changed",
+                         directory, id.feature_level, FEATURE_LEVEL_MIN, env_max_feature_level(env));
+    return error_set(
+        error, status,
+        "%s has the data format of another version of Flotilla, either before 1.0 or later than this "
+        "program: run the version that wrote it, or choose another directory; nothing was changed",
+        directory);
 }
 
 uint64_t identity_owner(const struct identity *id)

@@ -5,6 +5,7 @@
 #include "node/base/feature_level.h"
 #include "node/env/env.h"
 #include "node/storage/format.h"
+#include "proto/error.h"
 
 enum { IDENTITY_CLUSTER_MAX = 255 };
 
@@ -22,7 +23,7 @@ struct identity {
 int identity_read(struct env *env, const char *path, struct identity *id);
 /* Returns ERR_UNSUPPORTED_VERSION and a message if the directory's identity, or in its absence the copy, is
  * one of another version. Returns 0 in every other case. Blocks, and changes nothing. */
-int identity_check_version(struct env *env, const char *directory, char *message, size_t message_size);
+int identity_check_version(struct env *env, const char *directory, struct error *error);
 /* Returns a nonzero number that combines the node id and cluster id. The journal header stores it too. */
 uint64_t identity_owner(const struct identity *id);
 /* Writes "<directory>/identity" atomically and durably. */

@@ -34,10 +34,10 @@ void inspect_problem(struct inspect *in, enum inspect_severity severity, const c
 
 int inspect_failed(struct inspect *in, int status, const char *path)
 {
-    snprintf(in->message, in->message_size, "cannot read %s: %s", path,
-             status == ERR_UNSUPPORTED_VERSION ? "another version of Flotilla wrote it; run that version"
-                                               : error_text(status));
-    return status;
+    return error_set(in->error, status, "cannot read %s: %s", path,
+                     status == ERR_UNSUPPORTED_VERSION
+                         ? "another version of Flotilla wrote it; run that version"
+                         : error_text(status));
 }
 
 /* ---- directories ---- */
@@ -199,7 +199,7 @@ static int inspect_groups_without_files(struct inspect *in, const char *director
 {
     const struct inspect_callbacks none = {0};
     struct inspect_summary ignored = {0};
-    struct inspect now = {in->env, &none, NULL, &ignored, in->message, in->message_size, NULL, {0}};
+    struct inspect now = {in->env, &none, NULL, &ignored, in->error, NULL, {0}};
     char path[FORMAT_PATH_MAX];
     int status = inspect_journals(&now, directory);
 
@@ -266,7 +266,7 @@ static void inspect_wal_entry(void *data, const char *name)
     l->status = inspect_wal_file(l->in, path, number);
     if (l->status == ERR_NOT_FOUND) { /* A running node has recycled the file. */
         l->status = 0;
-        l->in->message[0] = '\0';
+        error_clear(l->in->error);
     }
 }
 
@@ -316,8 +316,7 @@ static int inspect_host_directory(struct inspect *in, const char *directory)
                                 .callbacks = in->callbacks,
                                 .data = in->data,
                                 .summary = in->summary,
-                                .message = in->message,
-                                .message_size = in->message_size};
+                                .error = in->error};
         char path[FORMAT_PATH_MAX];
         struct listing l = {0};
 
@@ -342,9 +341,8 @@ static int inspect_directory(struct inspect *in, const char *path, const struct 
         return inspect_group(in, path, l);
     if (l->has_wal_files || strcmp(base_name(path), "wal") == 0)
         return inspect_wal_directory(in, path);
-    snprintf(in->message, in->message_size,
-             "%s is neither a data directory nor the directory of a replica or a WAL", path);
-    return ERR_INVALID_ARGUMENT;
+    return error_set(in->error, ERR_INVALID_ARGUMENT,
+                     "%s is neither a data directory nor the directory of a replica or a WAL", path);
 }
 
 /* ---- files ---- */
@@ -378,11 +376,11 @@ static int inspect_file(struct inspect *in, const char *path)
         return inspect_wal_file(in, path, base_index);
     if (strncmp(name, "journal", 7) == 0)
         return inspect_journal(in, path);
-    snprintf(in->message, in->message_size,
-             "%s is not a data directory, a replica's directory, a segment (<20 digits>.log), an index (<20 "
-             "digits>.idx), a WAL file (<20 digits>.wal) or a journal",
-             path);
-    return ERR_INVALID_ARGUMENT;
+    return error_set(
+        in->error, ERR_INVALID_ARGUMENT,
+        "%s is not a data directory, a replica's directory, a segment (<20 digits>.log), an index (<20 "
+        "digits>.idx), a WAL file (<20 digits>.wal) or a journal",
+        path);
 }
 
 /* Copies the path without trailing slashes, which shell completion adds. Returns false if it is empty or too
@@ -405,42 +403,46 @@ static bool copy_path(char out[FORMAT_PATH_MAX], const char *path)
 static int check_version(struct inspect *in, const char *path)
 {
     char parents[3][FORMAT_PATH_MAX];
-    int status = core_dirs_check_version(in->env, path, in->message, in->message_size);
+    int status = core_dirs_check_version(in->env, path, in->error);
 
     for (size_t i = 0; status == 0 && i < sizeof(parents) / sizeof(parents[0]); i++) {
         format_parent_path(parents[i], path);
         path = parents[i];
-        status = identity_check_version(in->env, path, in->message, in->message_size);
+        status = identity_check_version(in->env, path, in->error);
     }
     return status;
 }
 
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
-                 struct inspect_summary *summary, char *message, size_t message_size)
+                 struct inspect_summary *summary, struct error *error)
 {
-    struct inspect in = {env, callbacks, data, summary, message, message_size, NULL, {0}};
+    struct error failure = {0};
+    struct inspect in = {env, callbacks, data, summary, &failure, NULL, {0}};
     char clean[FORMAT_PATH_MAX];
     struct listing l = {0};
     struct env_file *file;
 
     *summary = (struct inspect_summary){0};
-    message[0] = '\0';
-    if (!copy_path(clean, path)) {
-        snprintf(message, message_size, "the path is empty or too long");
-        return ERR_INVALID_ARGUMENT;
-    }
+
+    if (!copy_path(clean, path))
+        return error_set(error, ERR_INVALID_ARGUMENT, "the path is empty or too long");
+
     int status = check_version(&in, clean);
     if (status != 0)
-        return status;
+        return error_copy(error, &failure);
+
     if (env_dir_list(env, clean, list_entry, &l) == 0) {
         status = inspect_directory(&in, clean, &l);
     } else if ((status = env_file_open(env, clean, ENV_READ, &file)) == 0) {
         env_file_close(env, file);
         status = inspect_file(&in, clean);
     }
-    if (status != 0 && message[0] == '\0')
-        inspect_failed(&in, status, clean);
     listing_close(&l);
     inspect_free_replicas(&in);
-    return status;
+
+    if (status == 0)
+        return 0;
+    if (failure.code != status)
+        inspect_failed(&in, status, clean);
+    return error_copy(error, &failure);
 }

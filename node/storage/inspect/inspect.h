@@ -13,6 +13,7 @@
 #include "node/storage/journal/journal.h"
 #include "node/storage/wal/wal_format.h"
 #include "proto/batch.h"
+#include "proto/error.h"
 
 struct inspect_identity {
     const char *path;
@@ -98,9 +99,9 @@ struct inspect_journal_record {
     bool is_frozen;        /* Set in CORRUPT records: nothing was appended after the corruption. */
     uint64_t fetched_from; /* Set in FETCHED records: the first index that a catch-up fetched, or 0. */
     uint64_t doubt_term, doubt_index, synced_index; /* Set in DOUBT records. */
-    uint64_t commit_index, commit_term; /* Set in COMMIT records. */
-    const char *mark;                   /* Set in MARK records: the name of the mark. */
-    const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */
+    uint64_t commit_index, commit_term;             /* Set in COMMIT records. */
+    const char *mark;                               /* Set in MARK records: the name of the mark. */
+    const unsigned char *snapshot;                  /* Set in SNAPSHOT records: a packed SnapshotRecord. */
     size_t snapshot_size;
     int64_t cleaned_offset, horizon_offset, purged_offset; /* Set in CLEANING records. */
     uint64_t wal_incarnation;                              /* Set in INCARNATION records. */
@@ -154,10 +155,10 @@ struct inspect_summary {
 };
 
 /* Inspects the path, blocking. Returns 0 if all files could be read, even if `summary` counts problems.
- * Otherwise fills in `message` and returns an error such as ERR_NOT_FOUND, ERR_PERMISSION, or
+ * Otherwise returns an error such as ERR_NOT_FOUND, ERR_PERMISSION, or
  * ERR_INVALID_ARGUMENT for a path that is not a Flotilla file or directory. */
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
-                 struct inspect_summary *summary, char *message, size_t message_size);
+                 struct inspect_summary *summary, struct error *error);
 /* Returns false only if the journal of a core's directory shows that no replica can have entries in the WAL.
  * It blocks. */
 bool inspect_wal_is_needed(struct env *env, const char *directory);

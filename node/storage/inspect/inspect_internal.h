@@ -32,8 +32,7 @@ struct inspect {
     const struct inspect_callbacks *callbacks;
     void *data;
     struct inspect_summary *summary;
-    char *message;
-    size_t message_size;
+    struct error *error; /* May be NULL. */
     /* The journal's state, if an entire data directory is inspected. */
     struct inspect_replica *replicas;
     struct journal_wal wal;
@@ -42,7 +41,7 @@ struct inspect {
 __attribute__((format(printf, 5, 6))) void inspect_problem(struct inspect *in, enum inspect_severity severity,
                                                            const char *path, uint64_t position,
                                                            const char *format, ...);
-/* Stores an error message for `path` and returns `status`. */
+/* Sets the error for `path` and returns `status`. */
 int inspect_failed(struct inspect *in, int status, const char *path);
 
 /* ---- inspect_journal.c ---- */

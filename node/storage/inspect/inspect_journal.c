@@ -296,10 +296,7 @@ bool inspect_wal_is_needed(struct env *env, const char *directory)
     const struct inspect_callbacks callbacks = {0};
     struct inspect_summary summary = {0};
     struct inspect in = {.env = env, .callbacks = &callbacks, .summary = &summary};
-    char message[256] = "";
 
-    in.message = message;
-    in.message_size = sizeof(message);
     bool is_needed = inspect_journals(&in, directory) != 0 || summary.corruptions > 0;
     for (const struct inspect_replica *replica = in.replicas; replica != NULL; replica = replica->hh.next)
         is_needed |= replica->wal_incarnation != 0;

@@ -165,8 +165,7 @@ static int scan_again(const struct wal_walk *w, struct wal_scan *scan)
     struct inspect in = {.env = w->in->env,
                          .callbacks = &none,
                          .summary = &summary,
-                         .message = w->in->message,
-                         .message_size = w->in->message_size,
+                         .error = w->in->error,
                          .wal = w->scan.state};
     struct wal_walk again = {.in = &in, .data_directory = w->data_directory};
     int status = w->data_directory != NULL ? inspect_journals(&in, w->data_directory) : 0;

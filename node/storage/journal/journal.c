@@ -353,8 +353,7 @@ static char *path_with_suffix(const char *path, const char *suffix)
     return joined;
 }
 
-int journal_open(const struct journal_options *options, struct journal **journal, char *message,
-                 size_t message_size)
+int journal_open(const struct journal_options *options, struct journal **journal, struct error *error)
 {
     struct journal *j = memory_zalloc(sizeof(*j));
 
@@ -370,7 +369,7 @@ int journal_open(const struct journal_options *options, struct journal **journal
     j->next_frame_number = 1;
     list_init(&j->groups);
     list_init(&j->waiting);
-    int status = journal_recover(j, message, message_size);
+    int status = journal_recover(j, error);
     if (status != 0) {
         journal_free(j);
         return status;

@@ -16,6 +16,7 @@
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/env/env.h"
+#include "proto/error.h"
 
 struct journal;
 
@@ -34,10 +35,9 @@ struct journal_options {
 };
 
 /* Opens the journal, blocking while it reads and checks both copies. A torn tail is discarded, and a corrupt
- * copy is restored from the other. If neither is usable, returns an error such as ERR_CORRUPT, and `message`
- * gives the position and the remedy. */
-int journal_open(const struct journal_options *options, struct journal **journal, char *message,
-                 size_t message_size);
+ * copy is restored from the other. If neither is usable, returns an error such as ERR_CORRUPT with the
+ * position and the remedy. */
+int journal_open(const struct journal_options *options, struct journal **journal, struct error *error);
 /* Returns the size of the largest journal that fits in this machine's memory. Opening a larger one fails with
  * ERR_TOO_LARGE. */
 size_t journal_read_max(struct env *env);

@@ -46,8 +46,8 @@ struct journal {
     struct journal_options options;
     char *directory;
     struct journal_copy copies[JOURNAL_COPIES];
-    uint64_t id;       /* See struct journal_header. */
-    uint64_t position; /* End of the valid frames in the file. */
+    uint64_t id;                /* See struct journal_header. */
+    uint64_t position;          /* End of the valid frames in the file. */
     struct last_page last_page; /* It ends at `position`. */
     uint64_t next_frame_number;
     struct list groups; /* In the order of their creation. */
@@ -100,7 +100,7 @@ struct journal_record journal_wal_record(unsigned char payload[JOURNAL_WAL_SIZE]
 void journal_free_state(struct journal *j);
 
 /* ---- journal_open.c ---- */
-int journal_recover(struct journal *j, char *message, size_t message_size);
+int journal_recover(struct journal *j, struct error *error);
 /* Replaces both copies with `image`. If the disk is full, both stay unchanged. [worker] */
 int journal_write_new(struct journal *j, const struct bytes *image);
 

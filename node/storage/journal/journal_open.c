@@ -99,9 +99,9 @@ struct copy_scan {
     struct journal_header header;
     uint64_t end; /* End of the valid frames. */
     uint64_t next_frame_number;
-    bool torn;  /* True if nonzero bytes follow the valid frames. */
+    bool torn;      /* True if nonzero bytes follow the valid frames. */
     bool is_merged; /* True if the file is corrupt, and `content` has frames of the other copy. */
-    int status; /* If nonzero, the copy is unusable and `problem` gives the reason. */
+    int status;     /* If nonzero, the copy is unusable and `problem` gives the reason. */
     char problem[128];
 };
 
@@ -379,20 +379,17 @@ static bool is_lost(int status)
     return status == ERR_NOT_FOUND || status == ERR_CORRUPT || status == ERR_NODE_MISMATCH;
 }
 
-static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], char *message, size_t message_size)
+static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], struct error *error)
 {
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
-        if (scan[i].status != 0 && !is_lost(scan[i].status)) {
-            snprintf(message, message_size, "%s %s%s", scan[i].copy->path, scan[i].problem,
-                     data_dir_advice(scan[i].status));
-            return scan[i].status;
-        }
+        if (scan[i].status != 0 && !is_lost(scan[i].status))
+            return error_set(error, scan[i].status, "%s %s%s", scan[i].copy->path, scan[i].problem,
+                             data_dir_advice(scan[i].status));
     }
-    snprintf(
-        message, message_size,
+    return error_set(
+        error, scan[scan[0].status == ERR_NOT_FOUND].status,
         "%s %s, and %s %s: votes and terms would be lost. Restore one of them if you can. " REFILL_ADVICE,
         scan[0].copy->path, scan[0].problem, scan[1].copy->path, scan[1].problem);
-    return scan[scan[0].status == ERR_NOT_FOUND].status;
 }
 
 /* ---- resuming from the chosen copy ---- */
@@ -483,26 +480,27 @@ static int journal_resume(struct journal *j, struct copy_scan *best, const struc
     return status != 0 ? status : journal_reconcile_copies(j, best, other);
 }
 
-int journal_recover(struct journal *j, char *message, size_t message_size)
+int journal_recover(struct journal *j, struct error *error)
 {
     struct copy_scan scan[JOURNAL_COPIES] = {{0}};
     int status;
 
-    message[0] = '\0';
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
         scan[i].copy = &j->copies[i];
         scan[i].status = scan_load(&scan[i]);
     }
+
     struct copy_scan *best = choose_copy(scan);
-    if (best != NULL)
-        status = journal_resume(j, best, &scan[best == &scan[0]]);
-    else if (scan[0].status == ERR_NOT_FOUND && scan[1].status == ERR_NOT_FOUND)
-        status = journal_create_files(j);
-    else
-        status = report_unusable(scan, message, message_size);
+    bool is_new = scan[0].status == ERR_NOT_FOUND && scan[1].status == ERR_NOT_FOUND;
+    if (best == NULL && !is_new) {
+        status = report_unusable(scan, error);
+    } else {
+        status = best != NULL ? journal_resume(j, best, &scan[best == &scan[0]]) : journal_create_files(j);
+        if (status != 0)
+            error_set(error, status, "cannot open journal %s: %s", j->options.path, error_text(status));
+    }
+
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
         bytes_close(&scan[i].content);
-    if (status != 0 && message[0] == '\0')
-        snprintf(message, message_size, "cannot open journal %s: %s", j->options.path, error_text(status));
     return status;
 }

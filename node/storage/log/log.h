@@ -98,7 +98,7 @@ struct log_open_req {
     void *private_;
 };
 /* Recovers the log on a worker thread, then calls `cb` on the loop with either 0 and the log, or an error and
- * a message in `recovery`. `options` is copied. */
+ * its details in `recovery->error`. `options` is copied. */
 int log_open(const struct log_options *options, struct log_open_req *req,
              void (*cb)(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery));

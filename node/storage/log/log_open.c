@@ -68,6 +68,7 @@ static void opening_finish(struct opening *o)
     struct log *log = NULL;
     int status = o->recovery.status;
 
+    o->recovery.report.error = NULL; /* The callback runs after recovery_close. */
     if (status == 0) {
         log = log_create(o);
         /* Record the durable index immediately, because a node that keeps crashing within a second of
@@ -76,13 +77,17 @@ static void opening_finish(struct opening *o)
             log_record_durable_index(log);
     } else {
         free(o->directory);
+        if (report.error == NULL)
+            report.error = error_clone(&(struct error){.code = status});
     }
     recovery_close(&o->recovery);
+
     struct log_open_req *req = o->req;
     void (*cb)(struct log_open_req *, int, struct log *, const struct log_recovery *) = o->cb;
     free(o);
     req->private_ = NULL;
     cb(req, status, log, &report);
+    free(report.error);
 }
 
 /* ---- updating the journal before the first append ---- */
@@ -281,7 +286,7 @@ static void opening_restored(struct wal_restore_req *restore, int status)
     }
     recovery_init(&o->recovery, o->options.env, o->directory, 0, 0);
     o->recovery.status = status;
-    snprintf(o->recovery.report.message, sizeof(o->recovery.report.message), "%s", restore->message);
+    o->recovery.report.error = error_clone(restore->error);
     opening_finish(o);
 }
 

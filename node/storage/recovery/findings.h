@@ -21,7 +21,9 @@ struct log_recovery {
      * the corrupt part. The index is 0 if the end is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
-    char message[256];
+    char corruption[256]; /* Describes the first corruption that was found, for the node's log. */
+    /* Why the log did not open, or NULL. It is valid only during the callback that receives it. */
+    struct error *error;
 };
 
 #define LOG_HOLE_UNKNOWN UINT64_MAX

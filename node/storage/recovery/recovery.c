@@ -32,24 +32,27 @@ void recovery_close(struct recovery *r)
     }
     free(r->files);
     free(r->orphans);
+    free(r->report.error);
 }
 
-__attribute__((format(printf, 2, 3))) static void recovery_set_message(struct recovery *r, const char *format,
-                                                                       ...)
+__attribute__((format(printf, 2, 3))) static void describe_corruption(struct recovery *r, const char *format,
+                                                                      ...)
 {
     va_list arguments;
 
-    if (r->report.message[0] != '\0')
+    if (r->report.corruption[0] != '\0')
         return; /* Keep the first message, which describes the root cause. */
     va_start(arguments, format);
-    vsnprintf(r->report.message, sizeof(r->report.message), format, arguments);
+    vsnprintf(r->report.corruption, sizeof(r->report.corruption), format, arguments);
     va_end(arguments);
 }
 
-static int recovery_failed(struct recovery *r, int status, const char *action, const char *path)
+int recovery_fail(struct recovery *r, int status, const char *action, const char *path)
 {
-    recovery_set_message(r, "cannot %s %s: %s%s", action, path, error_text(status), data_dir_advice(status));
-    r->status = status;
+    if (r->report.error == NULL)
+        r->report.error = memory_alloc(sizeof(*r->report.error));
+    r->status = error_set(r->report.error, status, "cannot %s %s: %s%s", action, path, error_text(status),
+                          data_dir_advice(status));
     return status;
 }
 
@@ -92,7 +95,7 @@ static int recovery_list(struct recovery *r)
         return 0;
     }
     if (status != 0)
-        return recovery_failed(r, status, "list", r->directory);
+        return recovery_fail(r, status, "list", r->directory);
     for (unsigned i = 0, file = 0; i < r->orphan_count; i++) {
         while (file < r->file_count && r->files[file].base_index < r->orphans[i])
             file++;
@@ -126,9 +129,9 @@ struct candidate {
     uint64_t size;
     bool header_ok;
     bool is_unreadable; /* True if the last scan ended at a sector that returns EIO. */
-    bool foreign;      /* True if the file or its index does not belong to this log. */
-    bool has_excess;   /* See struct recovery_file. */
-    bool body_trusted; /* True if the index has a trusted checkpoint, which is at `covered`. */
+    bool foreign;       /* True if the file or its index does not belong to this log. */
+    bool has_excess;    /* See struct recovery_file. */
+    bool body_trusted;  /* True if the index has a trusted checkpoint, which is at `covered`. */
     struct log_position covered;
     /* Position of the last failed check that caused a re-read; UINT64_MAX if none did. */
     uint64_t reread_position;
@@ -266,19 +269,19 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     format_segment_path(path, r->directory, base_index, ".log");
     int status = env_file_open(r->env, path, ENV_READ, &c->file);
     if (status == ERR_NOT_A_FILE) {
-        recovery_set_message(r, "%s is not a regular file", path);
+        describe_corruption(r, "%s is not a regular file", path);
         c->foreign = true;
         return 0;
     }
     if (status == 0)
         status = env_file_size(c->file, &c->size);
     if (status != 0)
-        return recovery_failed(r, status, "open", path);
+        return recovery_fail(r, status, "open", path);
     candidate_read_index(r, c, base_index, at);
     if (!c->header_ok)
         status = candidate_derive_header(c, at);
     if (status != 0 && !(status == ERR_IO && r->may_be_patched))
-        return recovery_failed(r, status, "read", path);
+        return recovery_fail(r, status, "read", path);
     enum recovery_match match = c->body_trusted && c->covered.position > 0
                                     ? recovery_check_fingerprint(r, c->file, &c->segment->fingerprint)
                                     : RECOVERY_MATCHES;
@@ -323,7 +326,7 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
     c->is_unreadable = result == ERR_IO && r->may_be_patched;
     if (result == 0 || result == ERR_CORRUPT || c->is_unreadable)
         return 0;
-    return recovery_failed(r, result, "read a segment in", r->directory);
+    return recovery_fail(r, result, "read a segment in", r->directory);
 }
 
 /* Evicts the file from the page cache, so data that failed its check is read again before it is discarded:
@@ -350,21 +353,21 @@ static void recovery_classify_tail(struct recovery *r, const struct candidate *c
     r->needs_truncation = true;
     if (c->is_unreadable) {
         recovery_mark_corrupt(r, end->index);
-        recovery_set_message(r, "segment %020" PRIu64 ".log cannot be read at byte %" PRIu64,
-                             c->segment->header.base_index, end->position);
+        describe_corruption(r, "segment %020" PRIu64 ".log cannot be read at byte %" PRIu64,
+                            c->segment->header.base_index, end->position);
     } else if (end->index <= r->recorded_durable_index) {
         recovery_mark_corrupt(r, end->index);
-        recovery_set_message(r,
-                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
-                             " is invalid, and all entries up to %" PRIu64 " had been synced",
-                             c->segment->header.base_index, end->position, end->index,
-                             r->recorded_durable_index);
+        describe_corruption(r,
+                            "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                            " is invalid, and all entries up to %" PRIu64 " had been synced",
+                            c->segment->header.base_index, end->position, end->index,
+                            r->recorded_durable_index);
     } else if (tail->has_distant_batch) {
         recovery_mark_corrupt(r, end->index);
-        recovery_set_message(r,
-                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
-                             " is invalid, but a valid batch follows at byte %" PRIu64,
-                             c->segment->header.base_index, end->position, end->index, tail->valid_position);
+        describe_corruption(r,
+                            "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                            " is invalid, but a valid batch follows at byte %" PRIu64,
+                            c->segment->header.base_index, end->position, end->index, tail->valid_position);
     } else {
         r->report.torn_bytes = tail->garbage;
         r->doubtful_index = recovery_tail_last_index(c->file, end, tail->garbage, r->max_batch_bytes);
@@ -393,7 +396,7 @@ static int recovery_last(struct recovery *r, struct candidate *c, const struct c
             return status;
         status = recovery_tail_inspect(c->file, &c->segment->end, r->max_batch_bytes, &tail);
         if (status != 0)
-            return recovery_failed(r, status, "read a segment in", r->directory);
+            return recovery_fail(r, status, "read a segment in", r->directory);
     } while ((tail.garbage > 0 || c->is_unreadable) && candidate_prepare_reread(c));
     recovery_classify_tail(r, c, &tail);
     return 0;
@@ -417,12 +420,12 @@ static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t nex
     recovery_mark_corrupt(r, s->end.index);
     r->needs_truncation = s->end.position < c->size;
     if (r->needs_truncation)
-        recovery_set_message(r,
-                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
-                             " is invalid, and segment %020" PRIu64 ".log follows",
-                             s->header.base_index, s->end.position, s->end.index, next_base_index);
+        describe_corruption(r,
+                            "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                            " is invalid, and segment %020" PRIu64 ".log follows",
+                            s->header.base_index, s->end.position, s->end.index, next_base_index);
     else
-        recovery_set_message(
+        describe_corruption(
             r, "segment %020" PRIu64 ".log is missing or misplaced: the next file is %020" PRIu64 ".log",
             s->end.index, next_base_index);
     return 0;
@@ -436,9 +439,9 @@ static void recovery_reject_foreign(struct recovery *r, struct candidate *c)
 {
     r->next_is_foreign = true;
     recovery_mark_corrupt(r, r->end.index);
-    recovery_set_message(r,
-                         "segment %020" PRIu64 ".log belongs to another partition's log, or is an older copy",
-                         c->segment->header.base_index);
+    describe_corruption(r,
+                        "segment %020" PRIu64 ".log belongs to another partition's log, or is an older copy",
+                        c->segment->header.base_index);
     list_remove(&c->segment->node);
     segment_unref(c->segment);
 }
@@ -454,16 +457,15 @@ static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
         return 0;
     int status = recovery_tail_check_splice(c->file, &c->last_batch, &s->end, r->max_batch_bytes, &spliced);
     if (status != 0) {
-        r->report.message[0] = '\0';
-        return recovery_failed(r, status, "read a segment in", r->directory);
+        return recovery_fail(r, status, "read a segment in", r->directory);
     }
     if (!spliced)
         return 0;
     s->end = c->last_batch;
     segment_note_truncation(s, s->end.position);
     recovery_mark_corrupt(r, s->end.index);
-    size_t used = strlen(r->report.message);
-    snprintf(r->report.message + used, sizeof(r->report.message) - used,
+    size_t used = strlen(r->report.corruption);
+    snprintf(r->report.corruption + used, sizeof(r->report.corruption) - used,
              "; a misdirected write may also have replaced entry %" PRIu64, s->end.index);
     return 0;
 }
@@ -557,8 +559,8 @@ static void recovery_check_durable_index(struct recovery *r)
         env_sabotaged(r->env, SABOTAGE_SHORT_LOG_SERVED))
         return;
     recovery_mark_corrupt(r, r->end.index);
-    recovery_set_message(r, "entries %" PRIu64 " to %" PRIu64 " are missing at the end of the log in %.120s",
-                         r->end.index, r->recorded_durable_index, r->directory);
+    describe_corruption(r, "entries %" PRIu64 " to %" PRIu64 " are missing at the end of the log in %.120s",
+                        r->end.index, r->recorded_durable_index, r->directory);
 }
 
 void recovery_inspect(struct recovery *r)

@@ -30,7 +30,7 @@ struct recovery {
 
     /* Results of recovery_inspect. */
     struct log_recovery report;
-    int status;           /* If nonzero, report.message gives the reason. */
+    int status;           /* Set by recovery_fail, together with report.error. */
     struct list segments; /* Queue of the segments to keep, each up to its `end`. */
     bool marker_valid;
     struct log_position end; /* End of the recovered log. */
@@ -67,6 +67,8 @@ struct recovery_file {
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
                    uint64_t recorded_durable_index);
 void recovery_close(struct recovery *r); /* Releases the segments that are still in the list. */
+/* Records that `action`, such as "read", failed on `path`, and returns `status`, which must not be 0. */
+int recovery_fail(struct recovery *r, int status, const char *action, const char *path);
 /* Finishes or discards an interrupted swap (segment/swap.h), and replaces lost oldest segments with empty
  * files. Neither changes an index or an offset. It must precede recovery_inspect. [worker] */
 void recovery_prepare(struct recovery *r);

@@ -14,10 +14,9 @@ enum { COPY_CHUNK = 1024 * 1024 };
 static int repair_failed(struct recovery *r, int status, const char *action, const char *path)
 {
     if (status != 0)
-        snprintf(r->report.message, sizeof(r->report.message), "cannot %s %.120s: %s%s", action, path,
-                 error_text(status), data_dir_advice(status));
-    r->status = status;
-    return status;
+        return recovery_fail(r, status, action, path);
+    r->status = 0;
+    return 0;
 }
 
 /* The base indexes of the index files up to the first segment, which the sorted listing yields in order. */

@@ -120,7 +120,7 @@ void wal_wake(struct wal *w)
 
 /* ---- open and close ---- */
 
-int wal_open(const struct wal_options *options, struct wal **wal, char *message, size_t message_size)
+int wal_open(const struct wal_options *options, struct wal **wal, struct error *error)
 {
     struct wal *w = memory_zalloc(sizeof(*w));
 
@@ -134,7 +134,7 @@ int wal_open(const struct wal_options *options, struct wal **wal, char *message,
     list_init(&w->orphans);
     wal_writer_init(w);
     wal_files_init(w);
-    int status = wal_recover(w, message, message_size);
+    int status = wal_recover(w, error);
     if (status != 0) {
         destroy(w);
         return status;

@@ -21,6 +21,7 @@
 #include "node/storage/disk_reserve.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/wal/wal_format.h"
+#include "proto/error.h"
 
 struct wal;
 struct wal_shared;
@@ -47,10 +48,10 @@ struct wal_options {
 
 /* Copies the records that an earlier process left to their segments, and syncs those. It blocks, and must
  * precede the opening of any log. Corruption is not an error: it is logged, and the journal is updated so
- * that each affected log opens as corrupt. After an I/O error, `message` gives the cause and the remedy, and
+ * that each affected log opens as corrupt. After an I/O error, `error` gives the cause and the remedy, and
  * the WAL is unchanged. A full disk is not an error either: the records that lack space wait for wal_restore.
  */
-int wal_open(const struct wal_options *options, struct wal **wal, char *message, size_t message_size);
+int wal_open(const struct wal_options *options, struct wal **wal, struct error *error);
 /* Deletes the files unless a failed log still needs them, frees the WAL, and calls `cb`. All logs must be
  * closed, and the journal must stay open until `cb`. */
 void wal_close(struct wal *w, void (*cb)(void *data), void *data);
@@ -58,7 +59,7 @@ void wal_close(struct wal *w, void (*cb)(void *data), void *data);
 struct wal_stats {
     struct histogram sync_ns; /* The write and the sync of each frame. */
     uint64_t records;
-    uint64_t bytes;       /* Includes the frames' directories and padding. */
+    uint64_t bytes; /* Includes the frames' directories and padding. */
     uint64_t relogged_bytes;
     uint64_t checkpoints; /* Requests to sync a segment. */
     uint64_t used_bytes;  /* Size of the files that cannot be reused yet. */
@@ -134,7 +135,7 @@ uint64_t wal_fence_sequence(const struct wal *w);
 void wal_adopt_pin(struct wal *w, struct wal_client *client, uint64_t raft_group_id);
 
 struct wal_restore_req {
-    char message[256];                                   /* Result: the reason for an error. */
+    const struct error *error; /* Result of a failure. It is valid only during the callback. */
     uint64_t last_index; /* Result, also after an error: of the newest record, or UINT64_MAX if unknown. */
     void (*cb)(struct wal_restore_req *req, int status); /* private from here */
 };

@@ -156,6 +156,6 @@ void wal_release_advance(struct wal *w); /* Requests the checkpoints that age or
 void wal_release_sweep(struct wal *w);
 
 /* ---- wal_recover.c ---- */
-int wal_recover(struct wal *w, char *message, size_t message_size);
+int wal_recover(struct wal *w, struct error *error);
 
 #endif

@@ -105,7 +105,7 @@ static int compare_replicas(const void *a, const void *b)
 
 /* A segment stays open from its first write until its sync, because Linux may otherwise forget a failed
  * write-back. If there are too many segments for that, the WAL is read several times. */
-static int replay_in_passes(struct startup *s, char *message, size_t message_size)
+static int replay_in_passes(struct startup *s, struct error *error)
 {
     struct wal *w = s->wal;
     size_t files = env_threshold(w->options.env, THRESHOLD_REPLAY_FILES, w->options.replay_files, 2);
@@ -117,10 +117,9 @@ static int replay_in_passes(struct startup *s, char *message, size_t message_siz
         struct wal_replay replay = replay_of(w, s->replicas + from, count);
         replay.skips_on_full_disk = true;
         int status = wal_replay_run(&replay);
-        if (status != 0) {
-            snprintf(message, message_size, "%s", replay.message);
-            return status;
-        }
+        if (status != 0)
+            return error_copy(error, &replay.error);
+
         w->state.is_damaged |= report_problems(w, &replay.scan, from == 0);
         s->bytes += replay.bytes;
         s->is_torn |= replay.scan.is_torn;
@@ -235,7 +234,7 @@ static int note_skipped_record(void *data, const struct wal_frame *frame, const 
 
 /* The replay skips the records of other incarnations as fenced. If the journal has lost its end, they may
  * instead be the newest ones. This runs before the fences of the replay. */
-static int check_skipped_records(struct startup *s, char *message, size_t message_size)
+static int check_skipped_records(struct startup *s, struct error *error)
 {
     struct wal_scan scan = replay_of(s->wal, NULL, 0).scan;
 
@@ -244,8 +243,8 @@ static int check_skipped_records(struct startup *s, char *message, size_t messag
     scan.data = s;
     int status = s->has_replayed_all ? 0 : wal_scan_run(&scan);
     if (status != 0)
-        snprintf(message, message_size, "cannot read %.120s: %s%s", s->wal->directory, error_text(status),
-                 data_dir_advice(status));
+        error_set(error, status, "cannot read %s: %s%s", s->wal->directory, error_text(status),
+                  data_dir_advice(status));
     return status;
 }
 
@@ -321,7 +320,7 @@ static void check_old_journal(struct startup *s)
     w->state.is_damaged = true;
 }
 
-int wal_recover(struct wal *w, char *message, size_t message_size)
+int wal_recover(struct wal *w, struct error *error)
 {
     struct startup s = {.wal = w};
     uint64_t start_ns = env_clock_ns(w->options.env);
@@ -329,9 +328,9 @@ int wal_recover(struct wal *w, char *message, size_t message_size)
     journal_each(w->options.journal, add_replica, &s);
     if (s.count > 0)
         qsort(s.replicas, s.count, sizeof(s.replicas[0]), compare_replicas);
-    int status = replay_in_passes(&s, message, message_size);
+    int status = replay_in_passes(&s, error);
     if (status == 0)
-        status = check_skipped_records(&s, message, message_size);
+        status = check_skipped_records(&s, error);
     if (status == 0) {
         record_results(&s, start_ns);
         w->inherited = w->state;
@@ -375,8 +374,8 @@ static void on_restored(struct env_work *job)
                           : max_u64(r->replica.durable_index, r->replica.invalid_index);
     if (status == 0 && r->replica.lacks_space) {
         status = ERR_NO_SPACE;
-        snprintf(r->replay.message, sizeof(r->replay.message), "cannot copy records from the WAL: %s%s",
-                 error_text(status), data_dir_advice(status));
+        error_set(&r->replay.error, status, "cannot copy records from the WAL: %s%s", error_text(status),
+                  data_dir_advice(status));
     }
 
     if (status == 0) {
@@ -386,9 +385,10 @@ static void on_restored(struct env_work *job)
             "group=%016" PRIx64 " bytes=%" PRIu64, r->replica.raft_group_id, r->replay.bytes);
         wal_drop_deleted_orphans(r->wal);
     }
-    snprintf(req->message, sizeof(req->message), "%s", r->replay.message);
-    free(r);
+
+    req->error = &r->replay.error;
     req->cb(req, status);
+    free(r);
 }
 
 bool wal_restore(struct wal *w, uint64_t raft_group_id, struct wal_restore_req *req,

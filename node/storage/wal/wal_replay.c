@@ -42,8 +42,8 @@ static int replica_failed(struct wal_replay *r, struct wal_replica *replica, int
         return 0;
     }
     data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
-    snprintf(r->message, sizeof(r->message), "cannot copy records from the WAL to %.120s: %s%s", directory,
-             error_text(status), status == ERR_IO ? ": check the disk" : data_dir_advice(status));
+    error_set(&r->error, status, "cannot copy records from the WAL to %s: %s%s", directory,
+              error_text(status), status == ERR_IO ? ": check the disk" : data_dir_advice(status));
     return status;
 }
 
@@ -229,7 +229,7 @@ static int sync_replicas(struct wal_replay *r)
         return 0;
     }
     if (status != 0)
-        snprintf(r->message, sizeof(r->message), "cannot sync %.120s: %s", groups, error_text(status));
+        error_set(&r->error, status, "cannot sync %s: %s", groups, error_text(status));
     return status;
 }
 
@@ -239,12 +239,11 @@ static void explain_scan_error(struct wal_replay *r, int status)
 
     wal_file_path(path, r->scan.directory, r->scan.failed_file);
     if (r->scan.failed_file == 0)
-        snprintf(r->message, sizeof(r->message), "the journal's description of %.120s is invalid",
-                 r->scan.directory);
+        error_set(&r->error, status, "the journal's description of %s is invalid", r->scan.directory);
     else
-        snprintf(r->message, sizeof(r->message), "cannot read %.120s: %s%s", path, error_text(status),
-                 status == ERR_IO ? ": check the disk, or move the file away to repair from the other nodes"
-                                  : data_dir_advice(status));
+        error_set(&r->error, status, "cannot read %s: %s%s", path, error_text(status),
+                  status == ERR_IO ? ": check the disk, or move the file away to repair from the other nodes"
+                                   : data_dir_advice(status));
 }
 
 int wal_replay_run(struct wal_replay *r)
@@ -253,9 +252,9 @@ int wal_replay_run(struct wal_replay *r)
     r->scan.visit = visit;
     r->scan.data = r;
     r->bytes = 0;
-    r->message[0] = '\0';
+    error_clear(&r->error);
     int status = wal_scan_run(&r->scan);
-    if (status != 0 && r->message[0] == '\0')
+    if (status != 0 && r->error.code == 0)
         explain_scan_error(r, status);
     if (status == 0)
         status = sync_replicas(r);

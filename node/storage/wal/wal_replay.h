@@ -5,6 +5,7 @@
 
 #include "node/storage/directory/data_dir.h"
 #include "node/storage/wal/wal_scan.h"
+#include "proto/error.h"
 
 struct wal_replica {
     /* Inputs. The other fields must be zero. */
@@ -17,7 +18,7 @@ struct wal_replica {
     /* The last entry of the first invalid record, which may be torn. 1 if frames are missing, or else 0. */
     uint64_t lost_index;
     uint64_t doubtful_index; /* The last entry of an invalid record in a frame that may be torn, or 0. */
-    bool lacks_space; /* The replay must be repeated for this replica, whose other results are invalid. */
+    bool lacks_space;    /* The replay must be repeated for this replica, whose other results are invalid. */
     uint64_t last_frame; /* Of the last intact record, or 0. */
 
     uint64_t invalid_frame, invalid_index; /* private from here */
@@ -40,7 +41,7 @@ struct wal_replay {
     /* Results. */
     uint64_t bytes;
     bool has_other_records; /* A record belongs to another log or incarnation. */
-    char message[256]; /* The cause of an error, and the remedy. */
+    struct error error;     /* The cause of a failure, and the remedy. */
 };
 
 /* Returns 0 once the segments are synced, or an I/O error. [worker] */

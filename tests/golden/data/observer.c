@@ -187,8 +187,8 @@ void observer_add_journal(struct env *env, const char *path)
 {
     const struct inspect_callbacks callbacks = {.journal_record = on_journal_record};
     struct inspect_summary summary;
-    char message[256];
-    (void)inspect_path(env, path, &callbacks, NULL, &summary, message, sizeof message);
+    struct error error;
+    (void)inspect_path(env, path, &callbacks, NULL, &summary, &error);
 }
 
 WRAP(struct file_format, file_format_of, enum file_kind kind)

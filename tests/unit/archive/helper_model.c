@@ -1,9 +1,9 @@
+#include "tests/unit/archive/helper_model.h"
 #include "node/consensus/libraft/configuration.h"
 #include "proto/batch.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/unit/archive/helper_model.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -339,7 +339,7 @@ void model_node_open(struct model_node *n, struct model *m, struct sim_host *hos
     snprintf(path, sizeof path, "%s/journal", directory);
     const struct journal_options journal = {
         .env = env, .logger = m->logger, .path = path, .owner = journal_owner, .durable = on_durable};
-    if (journal_open(&journal, &n->journal, n->result.error.message, sizeof n->result.error.message) != 0)
+    if (journal_open(&journal, &n->journal, &n->result.error) != 0)
         fail_msg("%s", n->result.error.message);
     snprintf(path, sizeof path, "%s/groups", directory);
     n->filler = filler_create(

@@ -95,7 +95,7 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     struct found *f = req->data;
     assert_int_equal(status, 0);
     if (recovery->corrupt)
-        fail_msg("%s", recovery->message);
+        fail_msg("%s", error_describe(recovery->error));
     f->log = log;
     f->is_done = true;
 }

@@ -246,9 +246,9 @@ static void on_leader_changed(void *data, uint64_t group, uint32_t node_id, uint
 
 static void open_storage(struct test_node *n)
 {
-    char message[256] = "";
-    if (data_dir_open(n->env, n->path, n->id, "test", &n->data_dir, message, sizeof message) != 0) {
-        fail_msg("%s", message);
+    struct error error;
+    if (data_dir_open(n->env, n->path, n->id, "test", &n->data_dir, &error) != 0) {
+        fail_msg("%s", error.message);
     }
     const struct journal_options options = {
         .env = n->env,
@@ -258,8 +258,8 @@ static void open_storage(struct test_node *n)
         .failed = on_journal_failed,
         .data = n,
     };
-    if (journal_open(&options, &n->journal, message, sizeof message) != 0) {
-        fail_msg("%s", message);
+    if (journal_open(&options, &n->journal, &error) != 0) {
+        fail_msg("%s", error.message);
     }
     n->flusher = flusher_create(n->env, 4);
     throttle_init(&n->throttle, n->env, NULL, THROTTLE_DEFAULT_LIMITS);

@@ -84,8 +84,7 @@ static void test_existing_directory_keeps_its_number(void **state)
     struct fixture *f = *state;
     struct data_dir *dir;
     struct address_book book = {0};
-    assert_int_equal(
-        data_dir_open(f->env, f->directory, 1, "c", &dir, f->error.message, sizeof f->error.message), 0);
+    assert_int_equal(data_dir_open(f->env, f->directory, 1, "c", &dir, &f->error), 0);
     data_dir_close(dir);
     assert_int_equal(choose(f, 8, SERVER), 1);
     assert_int_equal(choose(f, 8, SERVER "--cores=auto"), 7);

@@ -298,7 +298,8 @@ static void on_journal_failed(void *data, int status)
 
 static void open_journal(struct test_node *node)
 {
-    char path[300], message[256] = "";
+    char path[300];
+    struct error error;
     snprintf(path, sizeof path, "%s/journal", node->dir);
     struct journal_options options = {
         .env = node->env,
@@ -308,9 +309,9 @@ static void open_journal(struct test_node *node)
         .failed = on_journal_failed,
         .data = node,
     };
-    int rv = journal_open(&options, &node->journal, message, sizeof message);
+    int rv = journal_open(&options, &node->journal, &error);
     if (rv != 0)
-        fprintf(stderr, "journal: %s\n", message);
+        fprintf(stderr, "journal: %s\n", error.message);
     ASSERT(rv == 0);
 }
 

@@ -227,18 +227,18 @@ static bool leads(const struct partition *p)
 
 void node_open(struct node *n, const char *directory)
 {
-    char message[256];
+    struct error error;
     *n = (struct node){.env = env_uv_create(1), .entry_memory_bytes = 64 * 1024};
     metrics_init(&n->metrics);
-    if (data_dir_open(n->env, directory, NODE_ID, "test", &n->data_dir, message, sizeof message) != 0)
-        fail_msg("%s", message);
+    if (data_dir_open(n->env, directory, NODE_ID, "test", &n->data_dir, &error) != 0)
+        fail_msg("%s", error.message);
     struct journal_options journal = {.env = n->env,
                                       .path = data_dir_journal_path(n->data_dir),
                                       .durable = on_durable,
                                       .failed = on_journal_failed,
                                       .data = n};
-    if (journal_open(&journal, &n->journal, message, sizeof message) != 0)
-        fail_msg("%s", message);
+    if (journal_open(&journal, &n->journal, &error) != 0)
+        fail_msg("%s", error.message);
     n->flusher = flusher_create(n->env, 2);
     throttle_init(&n->throttle, n->env, NULL, THROTTLE_DEFAULT_LIMITS);
     create_consensus(n);

@@ -79,6 +79,8 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     t->open_status = status;
     t->process.log = log;
     t->recovery = *recovery;
+    if (status != 0)
+        print_message("open: %s\n", error_describe(recovery->error));
     t->opened = true;
 }
 
@@ -110,17 +112,16 @@ void crash_open_log(struct crash_test *t)
     req.data = t;
     assert_int_equal(log_open(&options, &req, on_open), 0);
     assert_true(sim_run_until(t->sim, 10000 * MS, is_open, t));
-    if (t->open_status != 0 || t->recovery.corrupt)
-        printf("recovery: %s\n", t->recovery.message);
+    if (t->recovery.corrupt)
+        printf("recovery: %s\n", t->recovery.corruption);
     assert_int_equal(t->open_status, 0);
 }
 
 static void open_data_dir(struct crash_test *t)
 {
-    char message[256];
+    struct error error;
 
-    assert_int_equal(
-        data_dir_open(t->process.env, "/data", 1, "c", &t->process.data_dir, message, sizeof(message)), 0);
+    assert_int_equal(data_dir_open(t->process.env, "/data", 1, "c", &t->process.data_dir, &error), 0);
 }
 
 static void open_wal(struct crash_test *t)
@@ -131,10 +132,10 @@ static void open_wal(struct crash_test *t)
                                         .bytes = 256 * 1024,
                                         .checkpoint_ms = prng_below(&t->prng, 2) == 0 ? 10 : 100000,
                                         .replay_files = 1};
-    char message[256];
+    struct error error;
 
-    if (wal_open(&options, &t->process.wal, message, sizeof(message)) != 0)
-        fail_msg("%s", message);
+    if (wal_open(&options, &t->process.wal, &error) != 0)
+        fail_msg("%s", error.message);
     t->process.cache = log_cache_create(4000u << prng_below(&t->prng, 6));
     flusher_limit_files(t->process.flusher, prng_below(&t->prng, 4) != 0);
 }
@@ -142,7 +143,7 @@ static void open_wal(struct crash_test *t)
 void crash_open_journal(struct crash_test *t, struct env *env)
 {
     struct journal_options journal_options = {.env = env, .path = "/journal"};
-    char message[256];
+    struct error error;
 
     t->process.env = env;
     env->small_thresholds |= (unsigned)(prng_below(&t->prng, 4) != 0) << THRESHOLD_SEGMENT_INDEX;
@@ -150,9 +151,9 @@ void crash_open_journal(struct crash_test *t, struct env *env)
         open_data_dir(t);
         journal_options.path = data_dir_journal_path(t->process.data_dir);
     }
-    int status = journal_open(&journal_options, &t->process.journal, message, sizeof(message));
+    int status = journal_open(&journal_options, &t->process.journal, &error);
     if (status != 0)
-        print_error("%s\n", message);
+        print_error("%s\n", error.message);
     assert_int_equal(status, 0);
     t->process.flusher = flusher_create(env, 4);
     if (t->has_wal)

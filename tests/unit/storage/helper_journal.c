@@ -15,12 +15,11 @@ void fixture_reopen_journal(struct fixture *f)
     fixture_open_journal(f);
 }
 
-int fixture_try_journal(struct fixture *f, char *message, size_t size)
+int fixture_try_journal(struct fixture *f, struct error *error)
 {
     struct journal_options options = {.env = f->env, .path = f->journal_path};
 
-    message[0] = '\0';
-    return journal_open(&options, &f->journal, message, size);
+    return journal_open(&options, &f->journal, error);
 }
 
 const char *fixture_journal_copy(const struct fixture *f, unsigned copy)

@@ -7,8 +7,8 @@
 /* Waits until the sequence number is durable. */
 void fixture_sync_journal(struct fixture *f, uint64_t sequence);
 void fixture_reopen_journal(struct fixture *f);
-/* Tries to open the journal. Returns the status, with any error text in `message`. */
-int fixture_try_journal(struct fixture *f, char *message, size_t size);
+/* Tries to open the journal. Returns like journal_open. */
+int fixture_try_journal(struct fixture *f, struct error *error);
 /* Returns the path of one journal copy. It is valid until the next call for the same copy. */
 const char *fixture_journal_copy(const struct fixture *f, unsigned copy);
 /* Checks a group's state. `snapshot` is a string, which is empty if no snapshot is expected. */

@@ -71,9 +71,9 @@ static void journal_gone(void *data)
 void fixture_open_journal(struct fixture *f)
 {
     struct journal_options options = {.env = f->env, .path = f->journal_path};
-    char message[256];
+    struct error error;
 
-    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
+    assert_int_equal(journal_open(&options, &f->journal, &error), 0);
 }
 
 void fixture_close_journal(struct fixture *f)
@@ -125,6 +125,8 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     w->fixture->open_status = status;
     w->fixture->log = log;
     w->fixture->recovery = *recovery;
+    if (status != 0)
+        print_message("open: %s\n", error_describe(recovery->error));
 }
 
 void fixture_try_open(struct fixture *f)
@@ -140,8 +142,6 @@ void fixture_try_open(struct fixture *f)
 void fixture_open(struct fixture *f)
 {
     fixture_try_open(f);
-    if (f->open_status != 0)
-        print_error("open: %s\n", f->recovery.message);
     assert_int_equal(f->open_status, 0);
     assert_non_null(f->log);
 }

@@ -54,7 +54,7 @@ void fixture_expect_corruption(struct fixture *f, uint64_t index)
     fixture_open(f);
     assert_true(f->recovery.corrupt);
     assert_int_equal(f->recovery.corrupt_index, index);
-    assert_true(strlen(f->recovery.message) > 20);
+    assert_true(strlen(f->recovery.corruption) > 20);
     assert_true(fixture_is_marked_corrupt(f));
     model_truncate(&f->model, index);
     fixture_check(f);

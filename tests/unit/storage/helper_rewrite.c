@@ -37,7 +37,7 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     struct rewriting *w = req->data;
 
     if (status != 0 || recovery->corrupt)
-        fail_msg("%s", recovery->message);
+        fail_msg("%s", error_describe(recovery->error));
     w->log = log;
 }
 
@@ -74,11 +74,11 @@ static void close_log(struct rewriting *w)
 
 void rewriting_restart(struct rewriting *w)
 {
-    char message[256];
+    struct error error;
 
     w->env = sim_host_env(w->host) != NULL ? sim_host_env(w->host) : sim_host_restart(w->host);
     const struct journal_options options = {.env = w->env, .path = "/journal"};
-    assert_int_equal(journal_open(&options, &w->journal, message, sizeof(message)), 0);
+    assert_int_equal(journal_open(&options, &w->journal, &error), 0);
     w->flusher = flusher_create(w->env, 4);
     w->req.private_ = NULL;
     open_log(w);

@@ -125,10 +125,9 @@ static void on_wal_failed(void *data, int status)
 
 static void open_journal(struct wal_test *t)
 {
-    assert_int_equal(
-        data_dir_open(t->env, t->directory, 1, "c", &t->data_dir, t->message, sizeof(t->message)), 0);
+    assert_int_equal(data_dir_open(t->env, t->directory, 1, "c", &t->data_dir, &t->error), 0);
     const struct journal_options options = {.env = t->env, .path = data_dir_journal_path(t->data_dir)};
-    assert_int_equal(journal_open(&options, &t->journal, t->message, sizeof(t->message)), 0);
+    assert_int_equal(journal_open(&options, &t->journal, &t->error), 0);
 }
 
 int wal_test_open_wal(struct wal_test *t)
@@ -149,7 +148,7 @@ int wal_test_open_wal(struct wal_test *t)
                                         .core = t->core,
                                         .failed = on_wal_failed,
                                         .data = t};
-    return wal_open(&options, &t->wal, t->message, sizeof(t->message));
+    return wal_open(&options, &t->wal, &t->error);
 }
 
 int wal_test_try_start(struct wal_test *t)

@@ -41,7 +41,7 @@ struct wal_test {
     struct log_cache *cache;
     struct wal *wal;
     int wal_failure;
-    char message[256]; /* From wal_open. */
+    struct error error; /* From wal_open. */
     struct wal_test_log logs[WAL_TEST_LOGS];
 };
 

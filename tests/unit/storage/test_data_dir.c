@@ -12,7 +12,7 @@
 
 struct test_dir {
     char path[HELPER_PATH_MAX];
-    char message[1024];
+    struct error error;
 };
 
 static struct test_dir test_dir_in(struct fixture *f)
@@ -31,10 +31,10 @@ static void file_in(const struct test_dir *p, const char *name, char out[HELPER_
 static int open_dir(struct fixture *f, struct test_dir *p, uint32_t node, const char *cluster,
                     struct data_dir **dir)
 {
-    p->message[0] = '\0';
-    int status = data_dir_open(f->env, p->path, node, cluster, dir, p->message, sizeof(p->message));
+    error_clear(&p->error);
+    int status = data_dir_open(f->env, p->path, node, cluster, dir, &p->error);
     if (status != 0)
-        assert_true(strlen(p->message) > 20);
+        assert_true(strlen(p->error.message) > 20);
     return status;
 }
 
@@ -47,9 +47,9 @@ static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
     assert_int_equal(open_dir(f, &p, 3, "blue", &dir), ERR_NODE_MISMATCH);
-    assert_non_null(strstr(p.message, "node 2"));
+    assert_non_null(strstr(p.error.message, "node 2"));
     assert_int_equal(open_dir(f, &p, 2, "green", &dir), ERR_CLUSTER_MISMATCH);
-    assert_non_null(strstr(p.message, "blue"));
+    assert_non_null(strstr(p.error.message, "blue"));
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
 }
@@ -84,9 +84,8 @@ static void expect_untouched(struct fixture *f, struct test_dir *p, const char *
 
     fingerprint(p, before);
     assert_int_equal(open_dir(f, p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(p->message, message));
-    assert_int_equal(data_dir_check(f->env, p->path, 2, "blue", p->message, sizeof(p->message)),
-                     ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(p->error.message, message));
+    assert_int_equal(data_dir_check(f->env, p->path, 2, "blue", &p->error), ERR_UNSUPPORTED_VERSION);
     fingerprint(p, after);
     assert_string_equal(before, after);
 }
@@ -97,8 +96,7 @@ static int inspect(struct fixture *f, struct test_dir *p, const char *name)
     struct inspect_summary summary;
 
     file_in(p, name, path);
-    return inspect_path(f->env, path, &(struct inspect_callbacks){0}, NULL, &summary, p->message,
-                        sizeof(p->message));
+    return inspect_path(f->env, path, &(struct inspect_callbacks){0}, NULL, &summary, &p->error);
 }
 
 static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
@@ -163,9 +161,8 @@ static void test_later_level_of_further_core_is_found(void **state)
     data_dir_close(dir);
     assert_int_equal(
         core_dir_create(f->env, p.path, &(struct identity){.feature_level = 1000, .node_id = 100002}), 0);
-    assert_int_equal(core_dirs_check_version(f->env, p.path, p.message, sizeof(p.message)),
-                     ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(p.message, "cores/1 needs feature level 1000"));
+    assert_int_equal(core_dirs_check_version(f->env, p.path, &p.error), ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(p.error.message, "cores/1 needs feature level 1000"));
 }
 
 static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle(void **state)
@@ -216,7 +213,7 @@ static void test_data_dir_with_unrelated_files_is_rejected(void **state)
     file_in(&p, "holiday.jpg", path);
     helper_fill(path, 0, "x", 1);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_EXISTS);
-    assert_non_null(strstr(p.message, "holiday.jpg"));
+    assert_non_null(strstr(p.error.message, "holiday.jpg"));
     remove(path);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
@@ -277,10 +274,10 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
         assert_int_not_equal(open_dir(f, &p, 3, "blue", &dir), 0);
         assert_int_not_equal(open_dir(f, &p, 2, "green", &dir), 0);
         assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
-        assert_non_null(strstr(p.message, "identity was corrupt or missing"));
+        assert_true(data_dir_has_restored_identity(dir));
         data_dir_close(dir);
         assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
-        assert_string_equal(p.message, "");
+        assert_false(data_dir_has_restored_identity(dir));
         data_dir_close(dir);
     }
 }
@@ -341,7 +338,7 @@ static void test_data_dir_lists_replicas_and_requires_their_journal(void **state
     data_dir_close(dir);
     /* A directory with replicas but no journal must not open, because the votes would be lost. */
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_CORRUPT);
-    assert_non_null(strstr(p.message, "journal"));
+    assert_non_null(strstr(p.error.message, "journal"));
 }
 
 /* A new replica has no directory while its entries are only in the WAL. */
@@ -359,7 +356,7 @@ static void test_data_dir_with_wal_files_requires_its_journal(void **state)
     file_in(&p, "wal/0", path);
     assert_int_equal(fclose(fopen(path, "w")), 0);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_CORRUPT);
-    assert_non_null(strstr(p.message, "journal"));
+    assert_non_null(strstr(p.error.message, "journal"));
 }
 
 static void test_data_dir_open_rejects_invalid_arguments(void **state)

@@ -106,12 +106,11 @@ static struct inspect_summary inspect_corrupted(struct fixture *f, const char *p
                                                 struct seen *seen, int expected)
 {
     struct inspect_summary summary;
-    char message[256];
+    struct error error = {0};
 
     *seen = (struct seen){.fixture = f, .next_index = f->model.first_index, .corrupted_at = corrupted_at};
-    assert_int_equal(inspect_path(f->env, path, &callbacks, seen, &summary, message, sizeof(message)),
-                     expected);
-    assert_int_equal(message[0] != '\0', expected != 0);
+    assert_int_equal(inspect_path(f->env, path, &callbacks, seen, &summary, &error), expected);
+    assert_int_equal(error.message[0] != '\0', expected != 0);
     return summary;
 }
 
@@ -188,9 +187,8 @@ static void test_inspect_reports_missing_segment_as_corruption(void **state)
     f->model.first_index = 1;
     struct inspect_callbacks problems_only = {.problem = on_problem};
     struct inspect_summary s;
-    char message[256];
-    assert_int_equal(
-        inspect_path(f->env, f->log_directory, &problems_only, &seen, &s, message, sizeof(message)), 0);
+    struct error error;
+    assert_int_equal(inspect_path(f->env, f->log_directory, &problems_only, &seen, &s, &error), 0);
     assert_int_equal(s.corruptions, 1);
     assert_non_null(strstr(seen.last_problem, "missing"));
 }
@@ -211,8 +209,8 @@ static void test_inspect_reports_forged_segment_as_corruption(void **state)
     helper_forge(path, 5);
     struct inspect_callbacks problems_only = {.problem = on_problem};
     struct inspect_summary s;
-    char message[256];
-    assert_int_equal(inspect_path(f->env, path, &problems_only, &seen, &s, message, sizeof(message)), 0);
+    struct error error;
+    assert_int_equal(inspect_path(f->env, path, &problems_only, &seen, &s, &error), 0);
     assert_int_equal(s.corruptions, 1);
     assert_non_null(strstr(seen.last_problem, "older copy"));
 }
@@ -243,10 +241,10 @@ static void test_inspect_reports_identity_journal_and_logs_of_data_directory(voi
     struct data_dir *dir;
     struct seen seen;
     char data[HELPER_PATH_MAX];
-    char message[256];
+    struct error error;
 
     snprintf(data, sizeof(data), "%.400s/data", f->directory);
-    assert_int_equal(data_dir_open(f->env, data, 3, "blue", &dir, message, sizeof(message)), 0);
+    assert_int_equal(data_dir_open(f->env, data, 3, "blue", &dir, &error), 0);
     fixture_close_journal(f);
     snprintf(f->journal_path, sizeof(f->journal_path), "%s", data_dir_journal_path(dir));
     fixture_open_journal(f);

@@ -55,13 +55,14 @@ static void write_journal(struct fixture *f, uint64_t durable_index)
 static int node_create(void **state)
 {
     struct crashed_node *n = test_calloc(1, sizeof(*n));
-    char message[256], group[FORMAT_PATH_MAX];
+    struct error error;
+    char group[FORMAT_PATH_MAX];
     struct data_dir *dir;
 
     assert_int_equal(fixture_create(state), 0);
     struct fixture *f = n->fixture = *state;
     snprintf(n->data, sizeof(n->data), "%.400s/data", f->directory);
-    assert_int_equal(data_dir_open(f->env, n->data, 3, "blue", &dir, message, sizeof(message)), 0);
+    assert_int_equal(data_dir_open(f->env, n->data, 3, "blue", &dir, &error), 0);
     fixture_close_journal(f);
     snprintf(f->journal_path, sizeof(f->journal_path), "%s", data_dir_journal_path(dir));
     fixture_open_journal(f);
@@ -150,10 +151,9 @@ static struct seen inspect(struct crashed_node *n, const char *path)
     static const struct inspect_callbacks callbacks = {
         .wal_file = on_file, .wal_frame = on_frame, .record = on_record, .problem = on_problem};
     struct seen seen = {0};
-    char message[256];
+    struct error error;
 
-    assert_int_equal(
-        inspect_path(n->fixture->env, path, &callbacks, &seen, &seen.summary, message, sizeof(message)), 0);
+    assert_int_equal(inspect_path(n->fixture->env, path, &callbacks, &seen, &seen.summary, &error), 0);
     return seen;
 }
 
@@ -276,10 +276,9 @@ static void test_inspect_accepts_wal_file_that_is_recycled_meanwhile(void **stat
     static const struct inspect_callbacks callbacks = {.journal = recycle_wal_file};
     struct crashed_node *n = *state;
     struct inspect_summary summary;
-    char message[256];
+    struct error error;
 
-    assert_int_equal(
-        inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, message, sizeof(message)), 0);
+    assert_int_equal(inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, &error), 0);
     assert_int_equal(summary.corruptions, 0);
     assert_int_equal(summary.notes, 1);
 }
@@ -302,10 +301,9 @@ static void test_inspect_accepts_replica_that_is_deleted_meanwhile(void **state)
     static const struct inspect_callbacks callbacks = {.journal = delete_replica};
     struct crashed_node *n = *state;
     struct inspect_summary summary;
-    char message[256];
+    struct error error;
 
-    assert_int_equal(
-        inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, message, sizeof(message)), 0);
+    assert_int_equal(inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, &error), 0);
     assert_int_equal(summary.corruptions, 0);
 }
 

@@ -103,14 +103,14 @@ static void expect_unsupported(struct fixture *f, uint64_t at, unsigned type, ui
 {
     unsigned char payload[JOURNAL_WAL_SIZE + 8] = {0};
     struct bytes body = {0}, frame = {0};
-    char message[512];
+    struct error error;
 
     store_be64(payload, first_number);
     journal_record_encode(&body, (enum journal_record_type)type, 1, payload, size);
     journal_frame_encode(&frame, read_id(f), 4, &body);
     helper_fill(f->journal_path, at, frame.data, frame.size);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(message, "later version"));
+    assert_int_equal(fixture_try_journal(f, &error), ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(error.message, "later version"));
     f->journal = NULL;
     unsigned char *content = helper_content(f->journal_path, at + frame.size);
     assert_memory_equal(content + at, frame.data, frame.size);
@@ -187,10 +187,10 @@ static void corrupt_copy(const char *path, unsigned variant, uint64_t at, uint64
 static void open_owned(struct fixture *f)
 {
     struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = 7};
-    char message[512] = "";
+    struct error error;
 
-    if (journal_open(&options, &f->journal, message, sizeof(message)) != 0)
-        fail_msg("%s", message);
+    if (journal_open(&options, &f->journal, &error) != 0)
+        fail_msg("%s", error.message);
 }
 
 /* Corrupts one copy and lets the journal restore it. Then removes the other copy to prove that the restored
@@ -277,7 +277,7 @@ static void test_journal_does_not_use_stale_copy(void **state)
 {
     struct fixture *f = *state;
     unsigned char old[JOURNAL_HEADER_SIZE];
-    char message[512];
+    struct error error;
     uint64_t ends[4];
 
     three_frames(f, ends);
@@ -293,11 +293,11 @@ static void test_journal_does_not_use_stale_copy(void **state)
     helper_truncate(fixture_journal_copy(f, 0), 0);
     helper_fill(fixture_journal_copy(f, 0), 0, old, sizeof(old));
     helper_flip(fixture_journal_copy(f, 1), JOURNAL_HEADER_SIZE, 1);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
-    assert_non_null(strstr(message, "is older"));
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
+    assert_non_null(strstr(error.message, "is older"));
     put_foreign(fixture_journal_copy(f, 0)); /* The fixture does not check the owner. */
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
-    assert_non_null(strstr(message, "not a copy of the same journal"));
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
+    assert_non_null(strstr(error.message, "not a copy of the same journal"));
     f->journal = NULL;
 }
 
@@ -306,16 +306,16 @@ static void test_journal_does_not_use_stale_copy(void **state)
 static void test_journal_fails_to_open_if_copy_is_a_directory(void **state)
 {
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
     uint64_t ends[4];
 
     three_frames(f, ends);
     for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++) {
         assert_int_equal(remove(fixture_journal_copy(f, copy)), 0);
         assert_int_equal(mkdir(fixture_journal_copy(f, copy), 0755), 0);
-        assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_NOT_A_FILE);
-        assert_non_null(strstr(message, fixture_journal_copy(f, copy)));
-        assert_non_null(strstr(message, "not a regular file: move it away"));
+        assert_int_equal(fixture_try_journal(f, &error), ERR_NOT_A_FILE);
+        assert_non_null(strstr(error.message, fixture_journal_copy(f, copy)));
+        assert_non_null(strstr(error.message, "not a regular file: move it away"));
         f->journal = NULL;
         assert_int_equal(remove(fixture_journal_copy(f, copy)), 0);
         fixture_open_journal(f);
@@ -372,20 +372,20 @@ static void test_journal_fails_to_open_if_both_copies_are_corrupt(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
-    char message[512];
+    struct error error;
 
     three_frames(f, ends);
     for (uint64_t at = 0; at < ends[2]; at++) {
         unsigned char mask = (unsigned char)(1u << prng_below(&f->prng, 8));
         for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
             helper_flip(fixture_journal_copy(f, copy), at, mask);
-        int status = fixture_try_journal(f, message, sizeof(message));
+        int status = fixture_try_journal(f, &error);
         if (status == 0)
             print_error("flip at %llu was not detected\n", (unsigned long long)at);
         assert_int_equal(status, ERR_CORRUPT);
-        assert_non_null(strstr(message, fixture_journal_copy(f, 0)));
-        assert_non_null(strstr(message, fixture_journal_copy(f, 1)));
-        assert_non_null(strstr(message, "byte"));
+        assert_non_null(strstr(error.message, fixture_journal_copy(f, 0)));
+        assert_non_null(strstr(error.message, fixture_journal_copy(f, 1)));
+        assert_non_null(strstr(error.message, "byte"));
         for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
             helper_flip(fixture_journal_copy(f, copy), at, mask);
     }
@@ -414,16 +414,16 @@ static void test_journal_loses_no_vote_after_bit_flip_in_page_cache(void **state
 static void test_journal_with_invalid_headers_is_rejected(void **state)
 {
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
 
     fixture_close_journal(f);
     for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
         helper_truncate(fixture_journal_copy(f, copy), 0);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
     helper_fill(fixture_journal_copy(f, 0), 0, "hello hello hello hello hello hello hello", 40);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
     assert_int_equal(remove(fixture_journal_copy(f, 0)), 0);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
     f->journal = NULL;
 }
 
@@ -431,16 +431,16 @@ static void test_journal_of_other_node_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = UINT64_C(2) << 32 | 5};
-    char message[512];
+    struct error error;
 
     fixture_close_journal(f);
     for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
         put_foreign(fixture_journal_copy(f, copy)); /* Owned by node 0 of cluster 8. */
-    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), ERR_NODE_MISMATCH);
-    assert_non_null(strstr(message, "journal belongs to node 0,"));
+    assert_int_equal(journal_open(&options, &f->journal, &error), ERR_NODE_MISMATCH);
+    assert_non_null(strstr(error.message, "journal belongs to node 0,"));
     options.owner = 9;
-    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), ERR_NODE_MISMATCH);
-    assert_non_null(strstr(message, "another cluster"));
+    assert_int_equal(journal_open(&options, &f->journal, &error), ERR_NODE_MISMATCH);
+    assert_non_null(strstr(error.message, "another cluster"));
     f->journal = NULL;
 }
 
@@ -467,7 +467,7 @@ static void test_journal_does_not_take_unreadable_last_page_for_its_end(void **s
 {
     static unsigned char large[4096];
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
     struct slice snapshot = slice_copy(large, sizeof(large));
 
     fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, 1, 1));
@@ -477,8 +477,8 @@ static void test_journal_does_not_take_unreadable_last_page_for_its_end(void **s
     slice_unref(&snapshot);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
         faults_make_unreadable(&f->faults, fixture_journal_copy(f, i), 4096);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
-    assert_non_null(strstr(message, "is unreadable at byte 4096"));
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
+    assert_non_null(strstr(error.message, "is unreadable at byte 4096"));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)

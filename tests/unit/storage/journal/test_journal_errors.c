@@ -20,11 +20,11 @@ static void reopen_journal(struct fixture *f, struct journal_outcome *o)
 {
     struct journal_options options = {
         .env = f->env, .path = f->journal_path, .failed = on_journal_failed, .data = o};
-    char message[256];
+    struct error error;
 
     if (f->journal != NULL)
         fixture_close_journal(f);
-    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
+    assert_int_equal(journal_open(&options, &f->journal, &error), 0);
 }
 
 static void test_journal_waits_for_space_on_full_disk(void **state)

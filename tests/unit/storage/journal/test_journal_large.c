@@ -18,12 +18,12 @@ static void close_with_size(struct fixture *f, uint64_t file_bytes, uint64_t mem
 static void test_large_journal_that_fits_in_memory_opens(void **state)
 {
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
 
     close_with_size(f, gib + 1, 4 * gib);
-    int status = fixture_try_journal(f, message, sizeof(message));
-    assert_string_equal(message, "");
-    assert_int_equal(status, 0);
+    int status = fixture_try_journal(f, &error);
+    if (status != 0)
+        fail_msg("%s", error.message);
     fixture_expect_group(f, 7, 3, 1, 0, false, "");
 }
 
@@ -32,24 +32,24 @@ static void test_large_journal_that_fits_in_memory_can_be_inspected(void **state
     struct fixture *f = *state;
     const struct inspect_callbacks callbacks = {0};
     struct inspect_summary summary;
-    char message[512];
+    struct error error;
 
     close_with_size(f, gib + 1, 4 * gib);
-    int status = inspect_path(f->env, f->journal_path, &callbacks, NULL, &summary, message, sizeof(message));
-    assert_string_equal(message, "");
-    assert_int_equal(status, 0);
+    int status = inspect_path(f->env, f->journal_path, &callbacks, NULL, &summary, &error);
+    if (status != 0)
+        fail_msg("%s", error.message);
     assert_int_equal(summary.journal_records, 1);
 }
 
 static void test_large_journal_that_exceeds_memory_is_rejected_with_advice(void **state)
 {
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
 
     close_with_size(f, 2 * gib, 4 * gib);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_TOO_LARGE);
-    assert_non_null(strstr(message, "has 2048 MiB"));
-    assert_non_null(strstr(message, "6144 MiB of memory"));
+    assert_int_equal(fixture_try_journal(f, &error), ERR_TOO_LARGE);
+    assert_non_null(strstr(error.message, "has 2048 MiB"));
+    assert_non_null(strstr(error.message, "6144 MiB of memory"));
     f->faults.claimed_size = 0;
     fixture_open_journal(f);
     fixture_expect_group(f, 7, 3, 1, 0, false, "");
@@ -62,11 +62,11 @@ enum { FRAME_BYTES = 200, GROUPS = 20 };
 static void put_in_one_flush(struct fixture *f)
 {
     struct journal_options options = {.env = f->env, .path = f->journal_path, .frame_bytes = FRAME_BYTES};
-    char message[512];
+    struct error error;
     uint64_t sequence = 0;
 
     fixture_close_journal(f);
-    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
+    assert_int_equal(journal_open(&options, &f->journal, &error), 0);
     for (uint64_t id = 1; id <= GROUPS; id++)
         sequence = journal_put_hard_state(f->journal, id, 3, id);
     fixture_sync_journal(f, sequence);
@@ -106,14 +106,14 @@ static void test_large_journal_flush_is_split_into_several_frames(void **state)
 static void test_journal_corruption_in_last_compacted_frame_is_detected(void **state)
 {
     struct fixture *f = *state;
-    char message[512];
+    struct error error;
 
     put_in_one_flush(f);
     fixture_close_journal(f);
     size_t end = check_frames(f);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
         helper_flip(fixture_journal_copy(f, i), end - 1, 1);
-    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
         helper_flip(fixture_journal_copy(f, i), end - 1, 1);
     fixture_open_journal(f);

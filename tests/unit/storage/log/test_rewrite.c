@@ -196,11 +196,9 @@ static bool count_down(void *data)
 static void assert_inspection_finds_no_corruption(void)
 {
     struct inspect_summary summary;
-    char message[256];
+    struct error error;
 
-    assert_int_equal(inspect_path(w->env, "/log", &(struct inspect_callbacks){0}, NULL, &summary, message,
-                                  sizeof(message)),
-                     0);
+    assert_int_equal(inspect_path(w->env, "/log", &(struct inspect_callbacks){0}, NULL, &summary, &error), 0);
     assert_int_equal(summary.corruptions, 0);
 }
 
@@ -249,13 +247,13 @@ static void test_power_loss_at_any_step_leaves_old_or_new_segments(void **state)
 static void test_swap_before_sync_loses_records_in_power_loss(void **state)
 {
     struct inspect_summary summary = {0};
-    char message[256];
+    struct error error;
 
     (void)state;
     for (uint64_t seed = 1; seed < 20 && summary.corruptions == 0; seed++) {
         crash_after(seed, UINT32_MAX, SABOTAGE_SWAP_BEFORE_SYNC);
         inspect_path(sim_host_restart(w->host), "/log", &(struct inspect_callbacks){0}, NULL, &summary,
-                     message, sizeof(message));
+                     &error);
         sim_destroy(w->sim);
     }
     assert_true(summary.corruptions > 0);

@@ -54,14 +54,14 @@ static void start_process(struct cut_test *t)
 {
     struct env *env = sim_host_env(t->host);
     struct process *process = memory_zalloc(sizeof(*process));
-    char message[256];
+    struct error error;
 
     if (env == NULL)
         env = sim_host_restart(t->host);
     process->before = processes;
     processes = t->process = process;
     struct journal_options journal_options = {.env = env, .path = "/journal"};
-    assert_int_equal(journal_open(&journal_options, &process->journal, message, sizeof(message)), 0);
+    assert_int_equal(journal_open(&journal_options, &process->journal, &error), 0);
     process->flusher = flusher_create(env, 4);
     struct log_options options = {.env = env,
                                   .flusher = process->flusher,
@@ -249,7 +249,7 @@ static void test_log_end_before_corruption_survives_power_loss_during_truncation
         sim_host_crash(t.host);
         open_log(&t);
         if (t.process->recovery.corrupt)
-            fail_msg("seed %" PRIu64 ": %s", seed, t.process->recovery.message);
+            fail_msg("seed %" PRIu64 ": %s", seed, t.process->recovery.corruption);
         assert_int_equal(log_last_index(t.process->log), last);
         expect_end(&t, 1, ENTRIES);
         sim_host_kill(t.host);

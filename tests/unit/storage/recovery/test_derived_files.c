@@ -272,7 +272,7 @@ static void test_recovery_reports_corruption_if_segment_is_not_a_regular_file(vo
         fixture_close(f, false);
         replace_with_special_file(i == 0 ? inner.third_path : inner.second_path, i);
         fixture_expect_corruption(f, i == 0 ? inner.third : inner.second);
-        assert_non_null(strstr(f->recovery.message, "not a regular file"));
+        assert_non_null(strstr(f->recovery.corruption, "not a regular file"));
     }
 }
 

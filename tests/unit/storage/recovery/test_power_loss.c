@@ -23,12 +23,12 @@ static void test_new_data_directory_survives_power_loss(void **state)
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
         struct data_dir *dir;
-        char message[512];
-        int rv = data_dir_open(sim_host_env(host), "/data", 1, "cluster", &dir, message, sizeof(message));
+        struct error error;
+        int rv = data_dir_open(sim_host_env(host), "/data", 1, "cluster", &dir, &error);
         assert_int_equal(rv, 0);
         sim_host_crash(host);
         data_dir_close(dir);
-        rv = data_dir_open(sim_host_restart(host), "/data", 2, "cluster", &dir, message, sizeof(message));
+        rv = data_dir_open(sim_host_restart(host), "/data", 2, "cluster", &dir, &error);
         assert_int_equal(rv, ERR_NODE_MISMATCH);
         sim_destroy(sim);
     }
@@ -68,10 +68,10 @@ static void begin(struct process *l, struct env *env, uint64_t seed)
 {
     const struct journal_options options = {
         .env = env, .path = "/journal", .durable = on_durable, .failed = on_failed, .data = l};
-    char message[512];
+    struct error error;
     *l = (struct process){.journal = NULL};
-    if (journal_open(&options, &l->journal, message, sizeof(message)) != 0)
-        fail_msg("seed %llu: %s", (unsigned long long)seed, message);
+    if (journal_open(&options, &l->journal, &error) != 0)
+        fail_msg("seed %llu: %s", (unsigned long long)seed, error.message);
 }
 
 static uint64_t term_of(const struct process *l)

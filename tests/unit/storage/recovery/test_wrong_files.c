@@ -15,7 +15,7 @@ static void test_recovery_reports_missing_segment_as_corruption(void **state)
     fixture_expect_corruption(f, inner.second);
     assert_int_equal(fixture_known_end(f), last);
     assert_int_equal(f->recovery.known_end_term, 1);
-    assert_non_null(strstr(f->recovery.message, "missing"));
+    assert_non_null(strstr(f->recovery.corruption, "missing"));
     assert_true(fixture_count_files(f, ".damaged") >= 3);
     fixture_random(f, 10);
     fixture_sync(f);
@@ -89,14 +89,14 @@ static void test_recovery_reports_files_of_other_raft_group_as_corruption(void *
     fixture_open(f);
     assert_true(f->recovery.corrupt);
     assert_int_equal(log_last_index(f->log), 0);
-    assert_non_null(strstr(f->recovery.message, "another partition"));
+    assert_non_null(strstr(f->recovery.corruption, "another partition"));
     assert_true(fixture_count_files(f, ".damaged") >= 3);
 }
 
 static void expect_another_file(struct fixture *f, uint64_t index)
 {
     fixture_expect_corruption(f, index);
-    assert_non_null(strstr(f->recovery.message, "another"));
+    assert_non_null(strstr(f->recovery.corruption, "another"));
     assert_true(fixture_count_files(f, ".damaged") > 0);
 }
 

@@ -57,7 +57,7 @@ static void check_recovered(struct wal_test *t, unsigned i)
     struct log *log = t->logs[i].log;
     struct model *m = &models[i];
 
-    assert_string_equal(t->logs[i].recovery.message, "");
+    assert_string_equal(t->logs[i].recovery.corruption, "");
     assert_false(wal_test_is_corrupt(t, i));
     assert_in_range(log_last_index(log), m->last_min, m->last_max);
     assert_true(log_first_index(log) <= m->committed + 1);
@@ -221,7 +221,7 @@ static void crash_and_check(struct wal_test *t)
     }
     assert_int_equal(inspect_path(sim_host_restart(t->host), "/data",
                                   &(struct inspect_callbacks){.problem = on_problem}, NULL, &summary,
-                                  t->message, sizeof(t->message)),
+                                  &t->error),
                      0);
     wal_test_start(t);
     for (unsigned i = 0; i <= BUSY; i++)

@@ -173,8 +173,7 @@ static uint64_t count_corruptions(struct wal_test *t)
 {
     struct inspect_summary summary;
 
-    assert_int_equal(inspect_path(t->env, "/data", &(struct inspect_callbacks){0}, NULL, &summary, t->message,
-                                  sizeof(t->message)),
+    assert_int_equal(inspect_path(t->env, "/data", &(struct inspect_callbacks){0}, NULL, &summary, &t->error),
                      0);
     return summary.corruptions;
 }

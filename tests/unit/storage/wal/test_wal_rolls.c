@@ -69,7 +69,7 @@ static void restart_and_check(struct wal_test *t)
     struct inspect_summary summary;
 
     assert_int_equal(inspect_path(sim_host_restart(t->host), "/data", &(struct inspect_callbacks){0}, NULL,
-                                  &summary, t->message, sizeof(t->message)),
+                                  &summary, &t->error),
                      0);
     assert_int_equal(summary.corruptions, 0);
     bool had_pending = t->logs[0].pending > 0;

@@ -362,9 +362,8 @@ static void test_inspection_reads_regions(void **state)
     fill(2, 50);
     for (unsigned i = 0; i < 2; i++) {
         struct inspect_summary summary = {0};
-        char message[256] = "";
-        assert_int_equal(
-            inspect_path(cores[1].env, paths[i], &callbacks, NULL, &summary, message, sizeof(message)), 0);
+        struct error error;
+        assert_int_equal(inspect_path(cores[1].env, paths[i], &callbacks, NULL, &summary, &error), 0);
         assert_int_equal(summary.wal_records, 50 * LOGS);
     }
 }
