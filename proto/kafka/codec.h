@@ -40,6 +40,10 @@ int kafka_encode(enum kafka_direction direction, int16_t key, int16_t version, c
 typedef void (*kafka_gap_cb)(void *data, size_t position, struct kafka_bytes records);
 int kafka_encode_with_gaps(enum kafka_direction direction, int16_t key, int16_t version, const void *message,
                            struct bytes *out, kafka_gap_cb gap, void *data);
+/* Works like kafka_encode_with_gaps for a node's response. If an error code is set, and its message field is
+ * null or empty, it sends the code's name in words as the message. */
+int kafka_encode_response(int16_t key, int16_t version, const void *response, struct bytes *out,
+                          kafka_gap_cb gap, void *data);
 /* Returns the size of the struct that kafka_decode fills, or 0 for an unknown key. */
 size_t kafka_message_size(enum kafka_direction direction, int16_t key);
 

@@ -1,6 +1,8 @@
 /* Encodes Kafka messages by interpreting their field tables. */
 #include "proto/error.h"
+#include "proto/kafka/errors.h"
 #include "proto/kafka/tables.h"
+#include <ctype.h>
 
 struct encoder {
     struct bytes *out;
@@ -8,7 +10,8 @@ struct encoder {
     void *gap_data;
     int16_t version;
     bool flexible;
-    int error; /* The first error, or 0. */
+    bool explains_errors; /* An error without a message gets one. */
+    int error;            /* The first error, or 0. */
 };
 
 static void encode_struct(struct encoder *e, const struct kafka_type *type, const void *message);
@@ -231,28 +234,93 @@ static void encode_tagged_fields(struct encoder *e, const struct kafka_type *typ
             encode_tagged_field(e, &type->fields[i], message);
 }
 
+/* ---- the messages of errors ---- */
+
+/* Returns true for a pair of fields that are named PREFIXerror_code and PREFIXerror_message. */
+static bool is_message_of(const struct kafka_field *text, const struct kafka_field *code)
+{
+    const char *suffix = strstr(code->name, "error_code");
+    if (suffix == NULL)
+        return false;
+
+    size_t prefix_size = (size_t)(suffix - code->name);
+    return strncmp(text->name, code->name, prefix_size) == 0 &&
+           strcmp(text->name + prefix_size, "error_message") == 0;
+}
+
+/* Returns the error code whose message is the field `f`, if that is empty. Otherwise returns 0. The code
+ * always precedes its message. */
+static int16_t unexplained_error(const struct kafka_type *type, const struct kafka_field *f,
+                                 const void *message)
+{
+    const unsigned char *members = message;
+    if (f->kind != KAFKA_KIND_STRING || length_of(f->kind, members + f->offset) > 0)
+        return 0;
+
+    for (const struct kafka_field *code = type->fields; code < f; code++) {
+        if (code->kind != KAFKA_KIND_INT16)
+            continue;
+        int16_t value;
+        memcpy(&value, members + code->offset, sizeof(value));
+        if (value != 0 && is_message_of(f, code))
+            return value;
+    }
+    return 0;
+}
+
+/* Appends a string such as "not coordinator". */
+static void encode_error_name(struct encoder *e, int16_t code)
+{
+    const char *name = kafka_error_name(code);
+    encode_length(e, (int32_t)strlen(name), sizeof(int16_t), false);
+    for (; *name != '\0'; name++)
+        bytes_put_u8(e->out, *name == '_' ? ' ' : (uint8_t)tolower(*name));
+}
+
+/* ---- messages ---- */
+
 static void encode_struct(struct encoder *e, const struct kafka_type *type, const void *message)
 {
     for (size_t i = 0; i < type->field_count; i++) {
         const struct kafka_field *f = &type->fields[i];
-        if (kafka_field_in_version(f, e->version) && !kafka_field_is_tagged(f))
+        if (!kafka_field_in_version(f, e->version) || kafka_field_is_tagged(f))
+            continue;
+
+        int16_t code = e->explains_errors ? unexplained_error(type, f, message) : 0;
+        if (code != 0)
+            encode_error_name(e, code);
+        else
             encode_field(e, f, message);
     }
+
     if (e->flexible)
         encode_tagged_fields(e, type, message);
+}
+
+static int encode_message(struct encoder *e, enum kafka_direction direction, int16_t key, const void *message)
+{
+    const struct kafka_api *api = kafka_api_find(key);
+    if (api == NULL || !kafka_api_has_version(api, e->version))
+        return ERR_UNSUPPORTED_VERSION;
+
+    e->flexible = kafka_api_is_flexible(api, e->version);
+    encode_struct(e, kafka_api_type(api, direction), message);
+    return e->error;
 }
 
 int kafka_encode_with_gaps(enum kafka_direction direction, int16_t key, int16_t version, const void *message,
                            struct bytes *out, kafka_gap_cb gap, void *data)
 {
-    const struct kafka_api *api = kafka_api_find(key);
     struct encoder e = {.out = out, .gap = gap, .gap_data = data, .version = version};
+    return encode_message(&e, direction, key, message);
+}
 
-    if (api == NULL || !kafka_api_has_version(api, version))
-        return ERR_UNSUPPORTED_VERSION;
-    e.flexible = kafka_api_is_flexible(api, version);
-    encode_struct(&e, kafka_api_type(api, direction), message);
-    return e.error;
+int kafka_encode_response(int16_t key, int16_t version, const void *response, struct bytes *out,
+                          kafka_gap_cb gap, void *data)
+{
+    struct encoder e = {
+        .out = out, .gap = gap, .gap_data = data, .version = version, .explains_errors = true};
+    return encode_message(&e, KAFKA_RESPONSE, key, response);
 }
 
 int kafka_encode(enum kafka_direction direction, int16_t key, int16_t version, const void *message,

@@ -1,6 +1,6 @@
 /* Maps Flotilla's error codes to Kafka's. */
-#include "proto/error.h"
 #include "proto/kafka/errors.h"
+#include "proto/error.h"
 #include <stddef.h>
 
 /* Each row is X(Flotilla error, Kafka error). */
@@ -129,5 +129,18 @@ int16_t kafka_error_from(int error)
 #undef X
     default:
         return KAFKA_ERR_UNKNOWN_SERVER_ERROR;
+    }
+}
+
+const char *kafka_error_name(int16_t code)
+{
+    switch (code) {
+#define X(name, number)                                                                                      \
+    case number:                                                                                             \
+        return #name;
+        KAFKA_ERROR_TABLE(X)
+#undef X
+    default:
+        return "UNKNOWN_SERVER_ERROR";
     }
 }

@@ -124,5 +124,8 @@ enum kafka_error {
  * there is none. An unknown outcome becomes REQUEST_TIMED_OUT, which clients retry without assuming that the
  * first attempt failed. */
 int16_t kafka_error_from(int error);
+/* Returns the name of a Kafka error code, such as "NOT_COORDINATOR", or "UNKNOWN_SERVER_ERROR" for a code
+ * that is not in the table. */
+const char *kafka_error_name(int16_t code);
 
 #endif

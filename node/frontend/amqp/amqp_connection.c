@@ -3,6 +3,7 @@
 #include "node/env/limit_usage.h"
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
+#include "node/frontend/common/error_message.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "proto/frame.h"
@@ -145,11 +146,14 @@ void amqp_connection_fail(struct amqp_connection *c, enum amqp_reply code, enum 
 static void send_error(struct connection *base, int error, const char *message)
 {
     struct amqp_connection *c = amqp_connection_of(base);
-    enum amqp_reply code = error == ERR_PROTOCOL || error == ERR_TOO_LARGE ? AMQP_FRAME_ERROR
-                           : error == ERR_OVERLOADED                       ? AMQP_RESOURCE_ERROR
-                                                                           : AMQP_CONNECTION_FORCED;
+    enum amqp_reply code = AMQP_CONNECTION_FORCED;
+    if (error == ERR_PROTOCOL || error == ERR_TOO_LARGE)
+        code = AMQP_FRAME_ERROR;
+    else if (error == ERR_OVERLOADED)
+        code = AMQP_RESOURCE_ERROR;
+
     if (c->phase != AMQP_AWAITS_HEADER)
-        amqp_send_close(c, 0, code, AMQP_NO_METHOD, message != NULL ? message : error_text(error));
+        amqp_send_close(c, 0, code, AMQP_NO_METHOD, error_message_or_text(error, message));
     else if (error == ERR_TLS)
         amqp_send_bytes(c, AMQP_PROTOCOL_HEADER, AMQP_PROTOCOL_HEADER_SIZE);
     c->frontend->connection_errors += code != AMQP_CONNECTION_FORCED;

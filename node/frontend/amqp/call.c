@@ -1,5 +1,6 @@
 /* The life cycle of a call, and the translation of the service's errors; see call.h. */
 #include "node/frontend/amqp/call.h"
+#include "node/frontend/common/error_message.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -159,8 +160,7 @@ void amqp_call_fail_with(struct amqp_call *call, int status, const char *message
         amqp_call_fail(call, code, "queue '%s' in vhost '%s' in exclusive use%s%s", call->queue, call->vhost,
                        has_reason ? ": " : "", has_reason ? message : "");
     else
-        amqp_call_fail(call, code, "%s",
-                       message != NULL && message[0] != '\0' ? message : error_text(status));
+        amqp_call_fail(call, code, "%s", error_message_or_text(status, message));
 }
 
 static const char *quote(struct amqp_text value, char out[AMQP_ERROR_TEXT_SIZE])

@@ -1,6 +1,7 @@
 /* Encodes the frames that the node sends. The frames of one message are queued together, so they are never
  * interleaved with others. */
 #include "node/frontend/amqp/amqp_connection.h"
+#include "node/frontend/common/error_message.h"
 #include <stdio.h>
 
 /* Copying a smaller body is cheaper than another slice in the write, and does not keep its whole batch in
@@ -37,7 +38,8 @@ void amqp_send_close(struct amqp_connection *c, uint16_t channel, enum amqp_repl
                      enum amqp_method_kind cause, const char *text)
 {
     char reply[2 * AMQP_SHORT_STRING_MAX];
-    snprintf(reply, sizeof(reply), "%s - %.*s", amqp_reply_name(code), AMQP_SHORT_STRING_MAX, text);
+    snprintf(reply, sizeof(reply), "%s - %.*s", amqp_reply_name(code), AMQP_SHORT_STRING_MAX,
+             error_message_or_text(ERR_UNKNOWN, text));
     amqp_send_method(c, channel,
                      &(struct amqp_method){.kind = channel == 0 ? AMQP_CONNECTION_CLOSE : AMQP_CHANNEL_CLOSE,
                                            .code = (uint16_t)code,

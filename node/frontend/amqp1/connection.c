@@ -2,6 +2,7 @@
 #include "node/frontend/amqp1/connection.h"
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
+#include "node/frontend/common/error_message.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -65,11 +66,12 @@ const char *amqp1_condition_of(int status)
     }
 }
 
-/* The description becomes ASCII, because a client's name or a truncation could make it invalid UTF-8. */
+/* The description becomes ASCII, because a client's name or a truncation could make it invalid UTF-8. An
+ * empty one is replaced by the name. */
 void amqp1_set_condition(pn_condition_t *condition, const char *name, const char *description)
 {
     char text[400]; /* The frame must fit the least max-frame-size. */
-    snprintf(text, sizeof(text), "%s", description);
+    snprintf(text, sizeof(text), "%s", description[0] != '\0' ? description : name);
     for (char *at = text; *at != '\0'; at++)
         if (*at & 0x80)
             *at = '?';
@@ -128,7 +130,7 @@ static void send_error(struct connection *base, int error, const char *message)
     bool is_framing = error == ERR_PROTOCOL || error == ERR_TOO_LARGE;
     c->frontend->errors[AMQP1_SCOPE_CONNECTION] += is_framing;
     send_close(c, is_framing ? "amqp:connection:framing-error" : amqp1_condition_of(error),
-               message != NULL ? message : error_text(error));
+               error_message_or_text(error, message));
     amqp1_wake(c); /* Pauses the deliveries once the caller has ended the connection. */
 }
 

@@ -1,6 +1,7 @@
 /* The connection_protocol callbacks of NATS: the dispatch of operations, pings, and the end of a connection.
  */
 #include "node/frontend/nats/nats_connection.h"
+#include "node/frontend/common/error_message.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/memory.h"
@@ -49,7 +50,7 @@ void nats_connection_fail(struct nats_connection *c, enum nats_failure failure, 
 static void send_error(struct connection *base, int error, const char *message)
 {
     if (base->state == CONNECTION_NEW)
-        nats_send_error(nats_connection_of(base), message != NULL ? message : error_text(error));
+        nats_send_error(nats_connection_of(base), error_message_or_text(error, message));
     stop_deliveries(base);
 }
 

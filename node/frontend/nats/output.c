@@ -1,4 +1,5 @@
 /* The output of a NATS connection, and the limits on a client that does not read it. */
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -33,7 +34,7 @@ void nats_send_text(struct nats_connection *c, const char *text)
 void nats_send_error(struct nats_connection *c, const char *text)
 {
     nats_send_text(c, "-ERR '");
-    nats_send_text(c, text);
+    nats_send_text(c, error_message_or_text(ERR_UNKNOWN, text));
     nats_send_text(c, "'\r\n");
 }
 

@@ -1,4 +1,5 @@
 #include "node/frontend/pulsar/call.h"
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/pulsar/consumers/consumers.h"
 #include "node/service/addresses.h"
 #include "proto/error.h"
@@ -63,7 +64,7 @@ static bool names_namespace(const struct pulsar_call *call)
         response.request_id = call->request_id;                                                              \
         response.has_code = true;                                                                            \
         response.code = code;                                                                                \
-        response.text = pulsar_text(text);                                                                   \
+        response.text = pulsar_error_text(code, text);                                                       \
         __VA_ARGS__;                                                                                         \
         pulsar_send(call->connection, PULSAR__COMMAND__TYPE__##TYPE, &response);                             \
     } while (0)
@@ -88,8 +89,7 @@ void pulsar_call_fail(struct pulsar_call *call, Pulsar__Code code, const char *t
 static void fail_on_topic(struct pulsar_call *call, int status, const char *reason)
 {
     char text[640];
-    snprintf(text, sizeof text, "topic '%s': %s", call->topic.name,
-             reason != NULL ? reason : error_text(status));
+    snprintf(text, sizeof text, "topic '%s': %s", call->topic.name, error_message_or_text(status, reason));
     pulsar_call_fail(call, pulsar_code_of(status), text);
 }
 

@@ -1,9 +1,9 @@
 /* A producer is a sequencer, and each SEND is one of its groups. A SEND is also a `struct request` until its
  * response, which limits the memory in flight. */
 #include "node/base/hash.h"
+#include "node/env/decode_pool.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
-#include "node/env/decode_pool.h"
 #include "node/frontend/common/request.h"
 #include "node/frontend/pulsar/call.h"
 #include "node/service/discovery/topic_watch.h"
@@ -46,7 +46,7 @@ struct pulsar_producer {
 struct send_state {
     uint64_t highest_sequence_id;
     struct pulsar_entry entry; /* From offset 0. */
-    bool has_duplicates; /* Its leading messages are elsewhere in the log, so no id fits all. */
+    bool has_duplicates;       /* Its leading messages are elsewhere in the log, so no id fits all. */
 };
 
 struct expansion {
@@ -143,7 +143,7 @@ static void send_error(struct pulsar_connection *c, uint64_t producer_id, uint64
     error.producer_id = producer_id;
     error.sequence_id = sequence_id;
     error.code = final_code(c);
-    error.text = pulsar_text(text);
+    error.text = pulsar_error_text(error.code, text);
     pulsar_note_rejection(c, error.code, text);
     pulsar_send(c, PULSAR__COMMAND__TYPE__SEND_ERROR, &error);
 }

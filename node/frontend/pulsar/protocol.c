@@ -53,7 +53,7 @@ static void reject_transactions(struct pulsar_connection *c, const Pulsar__Comma
     static const char text[] = "Pulsar's transactions are not supported; disable them in the client";
     Pulsar__Error error = PULSAR__ERROR__INIT;
     error.code = PULSAR__CODE__NOT_ALLOWED;
-    error.text = pulsar_text(text);
+    error.text = pulsar_error_text(error.code, text);
     if (command->type == PULSAR__COMMAND__TYPE__NEW_TRANSACTION) {
         pulsar_send_error(c, command->new_transaction->request_id, error.code, text);
         return;

@@ -1,6 +1,7 @@
 /* The connection_protocol callbacks of STOMP: the execution of frames, errors, and the end of a connection.
  */
 #include "node/frontend/stomp/stomp_connection.h"
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/stomp/stomp_frontend.h"
 #include "proto/error.h"
 #include "proto/frame.h"
@@ -83,15 +84,18 @@ static void on_failed(struct env_task *task)
 
 static void send_error_frame(struct stomp_connection *c, const char *receipt, const char *message)
 {
-    char text[ERROR_SIZE];
-    snprintf(text, sizeof text, "%s", message);
-    text[utf8_span(text, strcspn(text, "\n"))] = '\0'; /* It may quote the client. */
+    char line[ERROR_SIZE];
+    snprintf(line, sizeof line, "%s", message);
+    line[utf8_span(line, strcspn(line, "\n"))] = '\0'; /* It may quote the client. */
+    const char *text = error_message_or_text(ERR_UNKNOWN, line);
+
     stomp_begin_frame(c, "ERROR");
     stomp_put(c, "message", text);
     stomp_put(c, "receipt-id", receipt);
     stomp_put(c, "version", c->base.state == CONNECTION_NEW ? "1.0,1.1,1.2" : NULL);
     stomp_put(c, "content-type", "text/plain");
-    stomp_end_frame(c, (struct slice){NULL, (unsigned char *)text, strlen(text)});
+    stomp_end_frame(c, (struct slice){NULL, (unsigned char *)(uintptr_t)text, strlen(text)});
+
     stop_deliveries(c);
     env_defer(c->base.server->env, &c->release, on_failed);
 }
@@ -125,7 +129,7 @@ bool stomp_reject(struct stomp_connection *c, const char *format, ...)
 
 static void send_error(struct connection *base, int error, const char *message)
 {
-    send_error_frame(stomp_connection_of(base), NULL, message != NULL ? message : error_text(error));
+    send_error_frame(stomp_connection_of(base), NULL, error_message_or_text(error, message));
 }
 
 /* ---- the end of a connection ---- */
@@ -188,36 +192,36 @@ const char *stomp_first_header(const struct stomp_frame *f, const char *const *n
     return value;
 }
 
-    static const struct {
-        const char *command;
-        stomp_handler *handler;
-    } handlers[] = {
-        {"SEND", stomp_handle_send},           {"ACK", stomp_handle_settlement},
-        {"NACK", stomp_handle_settlement},     {"BEGIN", stomp_handle_begin},
-        {"COMMIT", stomp_handle_commit},       {"ABORT", stomp_handle_abort},
-        {"SUBSCRIBE", stomp_handle_subscribe}, {"UNSUBSCRIBE", stomp_handle_unsubscribe},
-        {"DISCONNECT", handle_disconnect},
-    };
+static const struct {
+    const char *command;
+    stomp_handler *handler;
+} handlers[] = {
+    {"SEND", stomp_handle_send},           {"ACK", stomp_handle_settlement},
+    {"NACK", stomp_handle_settlement},     {"BEGIN", stomp_handle_begin},
+    {"COMMIT", stomp_handle_commit},       {"ABORT", stomp_handle_abort},
+    {"SUBSCRIBE", stomp_handle_subscribe}, {"UNSUBSCRIBE", stomp_handle_unsubscribe},
+    {"DISCONNECT", handle_disconnect},
+};
 
-    const char *stomp_command_name(size_t index)
-    {
-        return index < sizeof handlers / sizeof handlers[0] ? handlers[index].command : NULL;
-    }
+const char *stomp_command_name(size_t index)
+{
+    return index < sizeof handlers / sizeof handlers[0] ? handlers[index].command : NULL;
+}
 
-    static bool dispatch(struct stomp_connection *c, const struct stomp_frame *f)
-    {
+static bool dispatch(struct stomp_connection *c, const struct stomp_frame *f)
+{
 
-        if (f->command[0] == '\0')
-            return true;
-        if (c->base.state == CONNECTION_NEW)
-            return strcmp(f->command, "CONNECT") == 0 || strcmp(f->command, "STOMP") == 0
-                       ? stomp_handle_connect(c, f)
-                       : stomp_reject(c, "the first frame must be CONNECT or STOMP");
-        for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
-            if (strcmp(f->command, handlers[i].command) == 0)
-                return handlers[i].handler(c, f);
-        return stomp_reject(c, "'%.40s' is not a command of a connected STOMP client", f->command);
-    }
+    if (f->command[0] == '\0')
+        return true;
+    if (c->base.state == CONNECTION_NEW)
+        return strcmp(f->command, "CONNECT") == 0 || strcmp(f->command, "STOMP") == 0
+                   ? stomp_handle_connect(c, f)
+                   : stomp_reject(c, "the first frame must be CONNECT or STOMP");
+    for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
+        if (strcmp(f->command, handlers[i].command) == 0)
+            return handlers[i].handler(c, f);
+    return stomp_reject(c, "'%.40s' is not a command of a connected STOMP client", f->command);
+}
 
 static void execute(struct stomp_connection *c, int status, const char *message)
 {
@@ -225,7 +229,7 @@ static void execute(struct stomp_connection *c, int status, const char *message)
     const char *fault = stomp_frame_parse(f, c->frame_data, c->frame_size, c->version);
     c->is_waiting = false;
     if (status != 0) {
-        stomp_fail(c, stomp_header(f, "receipt"), message);
+        stomp_fail(c, stomp_header(f, "receipt"), error_message_or_text(status, message));
     } else if (fault != NULL) {
         c->base.server->counters.protocol_errors += list_empty(&c->receipts);
         stomp_reject(c, "%s", fault);

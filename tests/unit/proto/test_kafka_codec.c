@@ -1,6 +1,7 @@
 /* Tests the Kafka codec with round trips of random messages, and with inputs that have invalid lengths and
  * counts. */
 #include "proto/error.h"
+#include "proto/kafka/errors.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_kafka.h"
 #include "tests/unit/proto/helper_random.h"
@@ -194,6 +195,36 @@ static void test_encode_with_gaps_omits_record_bytes(void **state)
                         with_gaps.size - seen.position);
     bytes_close(&with_gaps);
     bytes_close(&complete);
+}
+
+static void test_response_gets_a_message_only_for_an_error_without_one(void **state)
+{
+    static const struct {
+        int16_t code;
+        const char *given, *sent;
+    } cases[] = {{KAFKA_ERR_NOT_COORDINATOR, NULL, "not coordinator"},
+                 {KAFKA_ERR_NOT_COORDINATOR, "", "not coordinator"},
+                 {KAFKA_ERR_NOT_COORDINATOR, "ask node 2", "ask node 2"},
+                 {KAFKA_ERR_NONE, NULL, NULL}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct kafka_find_coordinator_response response = kafka_find_coordinator_response_default;
+        struct bytes out = {0};
+        struct arena memory;
+        arena_init(&memory, 4096);
+        response.error_code = cases[i].code;
+        response.error_message = kafka_string_of(cases[i].given);
+
+        assert_int_equal(kafka_encode_response(KAFKA_API_FIND_COORDINATOR, 3, &response, &out, NULL, NULL),
+                         0);
+        assert_int_equal(kafka_decode(KAFKA_RESPONSE, KAFKA_API_FIND_COORDINATOR, 3, out.data, out.size,
+                                      &memory, &response),
+                         0);
+        assert_true(kafka_string_equal(response.error_message, kafka_string_of(cases[i].sent)));
+        arena_close(&memory);
+        bytes_close(&out);
+    }
 }
 
 /* ---- malformed input ---- */
@@ -457,6 +488,7 @@ int main(void)
         cmocka_unit_test(test_field_absent_from_version_decodes_to_default),
         cmocka_unit_test(test_encoding_fails_if_string_is_too_long_for_version),
         cmocka_unit_test(test_encode_with_gaps_omits_record_bytes),
+        cmocka_unit_test(test_response_gets_a_message_only_for_an_error_without_one),
         cmocka_unit_test(test_invalid_string_length_is_rejected),
         cmocka_unit_test(test_invalid_array_count_is_rejected),
         cmocka_unit_test(test_request_beyond_element_limit_is_rejected),

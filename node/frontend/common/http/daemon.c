@@ -235,6 +235,12 @@ static enum MHD_Result queue_reply(struct MHD_Connection *connection, const stru
 /* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
 static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_response *response)
 {
+    if (response->status >= MHD_HTTP_BAD_REQUEST && response->body.size == 0) {
+        const char *phrase = MHD_get_reason_phrase_for(response->status);
+        response->content_type = "text/plain; charset=utf-8";
+        bytes_append(&response->body, phrase, strlen(phrase));
+    }
+
     struct MHD_Response *reply =
         MHD_create_response_from_buffer(response->body.size, response->body.data, MHD_RESPMEM_MUST_FREE);
     if (reply != NULL)

@@ -1,6 +1,7 @@
 /* The conventions of Confluent's API, and its unsupported features; see confluent.h. */
 #include "node/frontend/http/registry/confluent.h"
 #include "node/api/values.h"
+#include "node/frontend/common/error_message.h"
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -98,8 +99,9 @@ static bool prepare_body(json_t *body, struct error *reason)
 void confluent_fail(struct api_call *call, unsigned code, const char *message)
 {
     unsigned status = code < 1000 ? code : code / 100;
-    api_fail_with(call, api_keep(call, json_pack("{si si so}", "status", (int)status, "error_code", (int)code,
-                                                 "detail", value_of_text(message))));
+    api_fail_with(
+        call, api_keep(call, json_pack("{si si so}", "status", (int)status, "error_code", (int)code, "detail",
+                                       value_of_text(error_message_or_text(ERR_UNKNOWN, message)))));
 }
 
 /* Problems from the shared checks have no error_code. Like Confluent's server, they repeat the status. */

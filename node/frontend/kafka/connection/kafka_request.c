@@ -148,7 +148,7 @@ static int encode(struct request *r, const void *response, struct gaps *g, struc
     int16_t key = kafka_request_key(r);
     bytes_clear(out);
     kafka_response_header_encode(key, r->version, (int32_t)r->correlation, out);
-    int status = kafka_encode_with_gaps(KAFKA_RESPONSE, key, r->version, response, out, on_gap, g);
+    int status = kafka_encode_response(key, r->version, response, out, on_gap, g);
     if (status == 0 && g->full)
         status = ERR_TOO_LARGE;
     /* A response about as large as its request may report changes, and is no amplification. */

@@ -2,6 +2,7 @@
 #include "node/frontend/native/queues/senders.h"
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/native/queues/message_list.h"
 #include "node/service/queue_router/reply.h"
 #include "node/service/queues/publish/publisher.h"
@@ -53,8 +54,12 @@ static int explain(const struct send *send, const struct publish_result *result,
 {
     const Flotilla__Queues__SendRequest *m = send->request->message;
     const struct publication *returned = result->returned;
+    if (result->status == 0) {
+        text[0] = '\0';
+        return 0;
+    }
     if (result->status != ERR_NO_ROUTE) {
-        snprintf(text, size, "%s", result->message);
+        snprintf(text, size, "%s", error_message_or_text(result->status, result->message));
         return result->status;
     }
     if (returned->exchange[0] != '\0') {

@@ -70,6 +70,13 @@ void pulsar_send_success(struct pulsar_connection *c, uint64_t request_id)
     pulsar_send(c, PULSAR__COMMAND__TYPE__SUCCESS, &success);
 }
 
+char *pulsar_error_text(Pulsar__Code code, const char *text)
+{
+    if (text[0] == '\0')
+        text = protobuf_c_enum_descriptor_get_value(&pulsar__code__descriptor, (int)code)->name;
+    return pulsar_text(text);
+}
+
 void pulsar_note_rejection(struct pulsar_connection *c, Pulsar__Code code, const char *text)
 {
     char quoted[512];
@@ -85,7 +92,7 @@ void pulsar_send_error(struct pulsar_connection *c, uint64_t request_id, Pulsar_
     Pulsar__Error error = PULSAR__ERROR__INIT;
     error.request_id = request_id;
     error.code = code;
-    error.text = pulsar_text(text);
+    error.text = pulsar_error_text(code, text);
     pulsar_note_rejection(c, code, text);
     pulsar_send(c, PULSAR__COMMAND__TYPE__ERROR, &error);
 }

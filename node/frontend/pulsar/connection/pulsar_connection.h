@@ -68,6 +68,9 @@ static inline char *pulsar_text(const char *text)
     return (char *)(uintptr_t)text;
 }
 
+/* Returns the text for the field of an error: `text`, or the name of the code if `text` is empty. */
+char *pulsar_error_text(Pulsar__Code code, const char *text);
+
 /* ---- pulsar_connection.c ---- */
 
 void pulsar_begin_wait(struct pulsar_connection *c, enum pulsar_wait wait);

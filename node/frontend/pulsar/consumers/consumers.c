@@ -106,7 +106,7 @@ static void send_ack_response(struct pulsar_connection *c, uint64_t consumer_id,
     response.request_id = request_id;
     response.has_code = text != NULL;
     response.code = code;
-    response.text = text != NULL ? pulsar_text(text) : NULL;
+    response.text = text != NULL ? pulsar_error_text(code, text) : NULL;
     pulsar_send(c, PULSAR__COMMAND__TYPE__ACK_RESPONSE, &response);
 }
 

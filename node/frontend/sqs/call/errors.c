@@ -1,5 +1,6 @@
 /* SQS's errors, and the translation of this project's error codes into them. */
 #include "node/frontend/sqs/call/errors.h"
+#include "node/frontend/common/error_message.h"
 #include "proto/error.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -99,14 +100,14 @@ bool sqs_error_from_status(struct sqs_error *error, int status, const char *mess
 {
     if (status == ERR_UNKNOWN_QUEUE) /* Some applications compare this text. */
         message = "The specified queue does not exist.";
-    return sqs_error_set(error, type_of(status), "%s",
-                         message != NULL && message[0] != '\0' ? message : error_text(status));
+    return sqs_error_set(error, type_of(status), "%s", error_message_or_text(status, message));
 }
 
-/* A message may quote a header, or be truncated within a character, so it is not always UTF-8. */
+/* Returns the text of every error, which is never empty. A message may quote a header, or be truncated within
+ * a character, so it is not always UTF-8. */
 static json_t *message_of(const struct sqs_error *error)
 {
-    json_t *message = json_string(error->message);
+    json_t *message = json_string(error->message[0] != '\0' ? error->message : error->type);
     if (message != NULL)
         return message;
     struct sqs_error ascii = *error;

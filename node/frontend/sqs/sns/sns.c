@@ -1,6 +1,7 @@
 /* The tables of SNS, and the steps that its actions share; see sns.h. */
 #include "node/frontend/sqs/sns/sns.h"
 #include "node/env/env.h"
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/sqs/call/names.h"
 #include "node/frontend/sqs/call/service.h"
 #include "node/frontend/sqs/messages/text.h"
@@ -104,7 +105,7 @@ bool sns_error_from_status(struct sqs_error *error, int status, const char *mess
     if (status == ERR_NOT_FOUND || status == ERR_UNKNOWN_QUEUE)
         return sqs_error_set(error, "NotFound", "Subscription does not exist");
     if (status == ERR_DEFINITION_DIFFERS || status == ERR_INVALID_CONFIG || status == ERR_INVALID_ARGUMENT)
-        return sns_invalid(error, "%s", message);
+        return sns_invalid(error, "%s", error_message_or_text(status, message));
     return sqs_error_from_status(error, status, message);
 }
 

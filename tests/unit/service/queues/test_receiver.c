@@ -681,6 +681,41 @@ static void test_idle_browser_learns_of_the_deletion(void **state)
     }
 }
 
+static int set_up_with_access_control(void **state)
+{
+    router_fixture_open(&f, SEED, true);
+    *state = &f;
+    return 0;
+}
+
+static void store_browser_error(void *data, int status, const char *message)
+{
+    error_set(data, status, "%s", message);
+}
+
+/* The page waits for credit, so no further scan detects the loss. */
+static void test_browser_with_a_waiting_page_reports_the_loss_of_its_right(void **state)
+{
+    (void)state;
+    struct visitor alice;
+    struct error error = {0};
+    fill_queue("", 2);
+    visitor_init(&alice, cluster, f.follower, "alice");
+    alice.session.is_internal = true;
+    struct message_source *b =
+        browser_open(&alice.session, &(struct browser_options){f.queue_id, NULL, &error, on_browsed,
+                                                               store_browser_error, .has_credit = true});
+    router_fixture_run(&f, 1000);
+    assert_int_equal(error.code, 0);
+
+    alice.session.is_internal = false;
+    source_set_credit(b, 10);
+    AWAIT(error.code != 0);
+    source_close(b, NULL, NULL);
+    assert_int_equal(error.code, ERR_QUEUE_DENIED);
+    assert_string_equal(error.message, "the user may no longer read queue 'q'");
+}
+
 static uint64_t pool_used(enum pool_kind kind)
 {
     return sessions_pool(f.at[f.follower].session.sessions, kind)->used;
@@ -862,6 +897,8 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_browser_omits_an_expired_message_behind_a_live_one, set_up,
                                         router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_browser_with_a_waiting_page_reports_the_loss_of_its_right,
+                                        set_up_with_access_control, router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_idle_browser_learns_of_the_deletion, set_up,
                                         router_fixture_tear_down),
     };

@@ -61,6 +61,28 @@ static bool may_receive(void *data)
     return next_size(c) > 0 || c->wire.ended;
 }
 
+/* Fails the test if the values at the current level contain an error without a description. */
+static void check_error_descriptions(pn_data_t *data)
+{
+    enum { ERROR_DESCRIPTOR = 0x1d };
+    while (pn_data_next(data)) {
+        pn_type_t type = pn_data_type(data);
+        if (type == PN_DESCRIBED || type == PN_LIST) {
+            pn_data_enter(data);
+            bool is_error =
+                type == PN_DESCRIBED && pn_data_next(data) && pn_data_get_ulong(data) == ERROR_DESCRIPTOR;
+            if (is_error) { /* The description follows the condition. */
+                assert_true(pn_data_next(data) && pn_data_enter(data) && pn_data_next(data));
+                if (!pn_data_next(data) || pn_data_get_string(data).size == 0)
+                    fail_msg("an error has no description");
+                pn_data_exit(data);
+            }
+            check_error_descriptions(data);
+            pn_data_exit(data);
+        }
+    }
+}
+
 static void receive(struct amqp1_client *c)
 {
     wire_wait(&c->wire, may_receive, c);
@@ -76,6 +98,8 @@ static void receive(struct amqp1_client *c)
     while (used > 0 && c->payload_size < sizeof(c->text) / 4 && (at += used) < end)
         used = pn_data_decode(data, at, (size_t)(end - at));
     assert_int_equal(pn_data_format(data, c->text, &text_size), 0);
+    pn_data_rewind(data);
+    check_error_descriptions(data);
     pn_data_free(data);
     c->input.size -= size;
     memmove(c->input.data, end, c->input.size);

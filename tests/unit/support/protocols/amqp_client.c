@@ -180,8 +180,11 @@ const struct amqp_method *amqp_client_receive(struct amqp_client *c)
     assert_int_equal(amqp_method_decode(text_of(&c->method_bytes), &c->method), 0);
     if (m->kind == AMQP_BASIC_DELIVER || m->kind == AMQP_BASIC_GET_OK || m->kind == AMQP_BASIC_RETURN)
         receive_content(c);
-    if (m->kind == AMQP_CHANNEL_CLOSE || m->kind == AMQP_CONNECTION_CLOSE)
+    if (m->kind == AMQP_CHANNEL_CLOSE || m->kind == AMQP_CONNECTION_CLOSE) {
         snprintf(c->error, sizeof(c->error), "%.*s", (int)m->text.size, m->text.data);
+        if (m->text.size <= strlen(amqp_reply_name(m->code)) + strlen(" - "))
+            fail_msg("the error %u has no text", m->code);
+    }
     return m;
 }
 

@@ -1,7 +1,8 @@
 /* Implements the Kafka test client: framing, encoding and common topic requests. */
-#include "proto/kafka/errors.h"
-#include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_client.h"
+#include "proto/kafka/errors.h"
+#include "proto/kafka/tables.h"
+#include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -101,6 +102,29 @@ void kafka_client_wait_frame(struct kafka_client *c)
     c->input.size -= all;
 }
 
+/* Fails the test if the struct, or one within it, has an error code whose message field is empty. */
+static void check_error_messages(const struct kafka_type *type, const unsigned char *message, int16_t version)
+{
+    int16_t code = 0;
+    for (const struct kafka_field *f = type->fields; f < type->fields + type->field_count; f++) {
+        const void *value = message + f->offset;
+        if (!kafka_field_in_version(f, version))
+            continue;
+
+        if (f->kind == KAFKA_KIND_ARRAY && f->of != NULL) {
+            struct kafka_items array = kafka_items_load(value);
+            for (int32_t i = 0; i < array.count; i++)
+                check_error_messages(f->of(), (unsigned char *)array.items + (size_t)i * f->of()->size,
+                                     version);
+        } else if (strstr(f->name, "error_code") != NULL) {
+            code = *(const int16_t *)value;
+        } else if (code != 0 && strstr(f->name, "error_message") != NULL &&
+                   kafka_string_is_empty(*(const struct kafka_string *)value)) {
+            fail_msg("%s has the error %d without a message", type->name, code);
+        }
+    }
+}
+
 void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key, int16_t version,
                        void *response)
 {
@@ -116,6 +140,7 @@ void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key,
     assert_int_equal(kafka_decode(KAFKA_RESPONSE, key, version, c->frame.data + head, c->frame.size - head,
                                   &c->arena, response),
                      0);
+    check_error_messages(kafka_api_type(kafka_api_find(key), KAFKA_RESPONSE), response, version);
 }
 
 void kafka_client_call(struct kafka_client *c, int16_t key, int16_t version, const void *request,

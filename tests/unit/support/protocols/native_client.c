@@ -1,6 +1,7 @@
 /* Implements the native test client: framing and the matching of responses to requests. */
-#include "proto/batch.h"
 #include "tests/unit/support/protocols/native_client.h"
+#include "proto/batch.h"
+#include "proto/error.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -168,6 +169,8 @@ static int take_status(struct client *c, struct received *r)
     Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
     int error = response->status->error;
     snprintf(c->message, sizeof(c->message), "%s", response->status->message);
+    if (error != 0 && c->message[0] == '\0')
+        fail_msg("the error %s has no message", error_name(error));
     flotilla__ping_response__free_unpacked(response, NULL);
     received_free(r);
     return error;

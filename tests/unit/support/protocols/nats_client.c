@@ -1,7 +1,7 @@
 /* Implements the NATS test client. */
+#include "tests/unit/support/protocols/nats_client.h"
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
-#include "tests/unit/support/protocols/nats_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -86,6 +86,11 @@ static bool receive_operation(struct nats_client *c)
     snprintf(is_info ? c->info : c->line, NATS_CLIENT_LINE_SIZE, "%s", is_info ? text + 5 : text);
     if (end + 2 < text + size)
         parse_message(c, end + 2);
+    bool is_jetstream_error = end + 2 < text + size && strstr(c->body, "\"err_code\":") != NULL;
+    if (strcmp(c->line, "-ERR ''") == 0 ||
+        (is_jetstream_error && strstr(c->body, "\"description\":\"\"") != NULL))
+        fail_msg("an error has no text: %s", c->line);
+
     c->input.size -= size;
     memmove(text, text + size, c->input.size);
     return is_info;

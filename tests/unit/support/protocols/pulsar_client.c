@@ -87,6 +87,29 @@ static bool is_readable(void *data)
     return c->wire.ended || pulsar_frame_size(&c->input) > 0;
 }
 
+/* Fails the test if the body of the command has an error code without a text. */
+static void check_error_text(const Pulsar__Command *command)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(&pulsar__command__descriptor, command->type);
+    const ProtobufCMessage *body =
+        field != NULL ? *(ProtobufCMessage *const *)((const char *)command + field->offset) : NULL;
+    if (body == NULL)
+        return;
+
+    const char *members = (const char *)body;
+    const ProtobufCFieldDescriptor *code =
+        protobuf_c_message_descriptor_get_field_by_name(body->descriptor, "code");
+    if (code == NULL || (code->label == PROTOBUF_C_LABEL_OPTIONAL &&
+                         !*(const protobuf_c_boolean *)(members + code->quantifier_offset)))
+        return;
+
+    field = protobuf_c_message_descriptor_get_field_by_name(body->descriptor, "text");
+    const char *text = *(char *const *)(members + field->offset);
+    if (text == NULL || text[0] == '\0')
+        fail_msg("%s has an error without a text", body->descriptor->name);
+}
+
 const Pulsar__Command *pulsar_client_receive(struct pulsar_client *c)
 {
     for (;;) {
@@ -94,6 +117,7 @@ const Pulsar__Command *pulsar_client_receive(struct pulsar_client *c)
         if (pulsar_frame_size(&c->input) == 0)
             return NULL;
         c->frame = pulsar_take_frame(&c->input, &c->arena);
+        check_error_text(c->frame.command);
         if (c->frame.command->type != PULSAR__COMMAND__TYPE__PING)
             return c->frame.command;
         pulsar_client_send(c, PULSAR__COMMAND__TYPE__PONG, &(Pulsar__Empty)PULSAR__EMPTY__INIT);

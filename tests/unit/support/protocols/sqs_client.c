@@ -1,10 +1,10 @@
 /* Plays the part of the HTTP server for the SQS frontend; see sqs_client.h. */
+#include "tests/unit/support/protocols/sqs_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/sqs/server.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/protocols/sqs_client.h"
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -81,6 +81,7 @@ const char *sqs_client_wait(struct sqs_client *c)
     ASSERT(sim_run_until(c->cluster->sim, TIMEOUT_S * NS_PER_S, is_done, c));
     const char *type = json_string_value(json_object_get(c->output, "__type"));
     ASSERT(c->output != NULL && (type == NULL) == (c->response.status == 200));
+    ASSERT(type == NULL || json_string_length(json_object_get(c->output, "message")) > 0);
     return type != NULL ? strchr(type, '#') + 1 : "";
 }
 
@@ -91,6 +92,7 @@ const char *sqs_client_call_form(struct sqs_client *c, const char *format, ...)
     send_formatted(c, NULL, format, arguments);
     va_end(arguments);
     ASSERT(sim_run_until(c->cluster->sim, TIMEOUT_S * NS_PER_S, is_done, c));
+    ASSERT(c->response.status == 200 || sqs_client_element(c, "Message")[0] != '\0');
     return c->response.status == 200 ? "" : sqs_client_element(c, "Code");
 }
 

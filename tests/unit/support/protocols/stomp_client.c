@@ -81,5 +81,9 @@ const char *stomp_client_receive(struct stomp_client *c)
         memmove(c->input.data, c->input.data + size, c->input.size -= size);
         assert_null(stomp_frame_parse(&c->frame, c->last.data, size, STOMP_1_2));
     } while (c->frame.command[0] == '\0');
+
+    const char *message = stomp_header(&c->frame, "message");
+    if (strcmp(c->frame.command, "ERROR") == 0 && (message == NULL || message[0] == '\0'))
+        fail_msg("an ERROR frame has no message");
     return c->frame.command;
 }

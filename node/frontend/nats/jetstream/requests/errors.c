@@ -1,17 +1,25 @@
 #include "node/frontend/nats/jetstream/requests/errors.h"
 
 #include "node/api/values.h"
+#include "node/frontend/common/error_message.h"
 #include "node/frontend/nats/jetstream/requests/fields.h"
 #include "proto/error.h"
 #include <stdio.h>
+
+void js_error_vset(struct js_error *error, enum js_error_code code, const char *format, va_list arguments)
+{
+    error->code = code;
+    if (vsnprintf(error->description, sizeof error->description, format, arguments) <= 0)
+        snprintf(error->description, sizeof error->description, "JetStream error %d",
+                 (int)code % JS_ERROR_NUMBERS);
+}
 
 bool js_error_set(struct js_error *error, enum js_error_code code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(error->description, sizeof error->description, format, arguments);
+    js_error_vset(error, code, format, arguments);
     va_end(arguments);
-    error->code = code;
     return false;
 }
 
@@ -56,8 +64,7 @@ void js_error_from_status(struct js_error *error, int status, const char *messag
         js_error_set(error, JS_UNAVAILABLE,
                      "the stream cannot be read beyond an open Kafka transaction; commit or abort that");
     else
-        js_error_set(error, code_of(status), "%s",
-                     message != NULL && message[0] != '\0' ? message : error_text(status));
+        js_error_set(error, code_of(status), "%s", error_message_or_text(status, message));
 }
 
 json_t *js_error_to_json(const struct js_error *error)

@@ -91,14 +91,17 @@ enum js_error_code {
     JS_WORK_QUEUE_NEEDS_ALL = JS_ERROR(400, 10101),
 };
 
+/* An error as JetStream sends it. Only the functions below fill it. */
 struct js_error {
     enum js_error_code code;
-    char description[512];
+    char description[512]; /* Never empty. */
 };
 
 /* Returns false, for the convenience of functions that validate. */
 bool js_error_set(struct js_error *error, enum js_error_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+void js_error_vset(struct js_error *error, enum js_error_code code, const char *format, va_list arguments)
+    __attribute__((format(printf, 3, 0)));
 /* Translates an error of the service. `message` may be NULL or empty. */
 void js_error_from_status(struct js_error *error, int status, const char *message);
 /* Returns a new object with the field `error`. */

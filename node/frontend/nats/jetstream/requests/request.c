@@ -95,10 +95,10 @@ void js_request_reject(struct js_request *r, const struct js_error *error)
 
 void js_request_fail(struct js_request *r, enum js_error_code code, const char *format, ...)
 {
-    struct js_error error = {.code = code};
+    struct js_error error;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(error.description, sizeof error.description, format, arguments);
+    js_error_vset(&error, code, format, arguments);
     va_end(arguments);
     js_request_reject(r, &error);
 }
