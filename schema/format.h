@@ -31,6 +31,10 @@ struct schema_problem {
     char path[256];   /* The offending field, such as "$.lines[2].quantity". */
     const char *rule; /* For incompatibility, a constant such as "READER_FIELD_MISSING_DEFAULT_VALUE". */
     char message[256];
+    /* Set if an Avro reader has no counterpart for a type of the writer: that type's name, which points into
+     * the writer's schema. Otherwise NULL. */
+    const char *unreadable_type;
+    bool has_other_root_kind; /* The two Avro schemas differ at the top, such as a record and a map. */
 };
 
 /* The limit and the error of a call. Several calls may share the limit. */

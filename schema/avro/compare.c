@@ -35,6 +35,30 @@ static bool report_rule(struct comparison *c, const char *rule)
 /* Reports a broken rule without failing the walk, and evaluates to false. */
 #define BREAKS(c, rule, ...) (!(c)->is_quiet && (avro_fail((c)->walk, 0, __VA_ARGS__), report_rule(c, rule)))
 
+/* Reports that the reader has no counterpart for the writer's type. Returns false. */
+static bool report_mismatch(struct comparison *c, const struct avro_type *reader,
+                            const struct avro_type *writer)
+{
+    struct avro_walk *w = c->walk;
+    const char *rule;
+    if (c->is_quiet)
+        return false;
+
+    if (reader->kind == AVRO_UNION) {
+        rule = "MISSING_UNION_BRANCH";
+        avro_fail(w, 0, "the reader's union has no branch for the writer's %s", writer->name);
+    } else if (reader->kind == writer->kind) {
+        rule = "NAME_MISMATCH";
+        avro_fail(w, 0, "the reader's %s has no alias for the writer's %s", reader->name, writer->name);
+    } else {
+        rule = "TYPE_MISMATCH";
+        avro_fail(w, 0, "the reader's %s cannot read the writer's %s", reader->name, writer->name);
+        w->work->problem.has_other_root_kind = w->depth == 0;
+    }
+    w->work->problem.unreadable_type = writer->name;
+    return report_rule(c, rule);
+}
+
 /* Pays for looking up or comparing a name. Returns false once the walk has reached a limit. */
 static bool spend_on(struct comparison *c, const char *name)
 {
@@ -146,8 +170,7 @@ static bool find_branch(struct comparison *c, const struct avro_type *reader, co
     /* The field that is wrong inside an optional record says more than a missing branch. */
     if (candidate != NULL)
         return compare_types(c, candidate, writer);
-    return BREAKS(c, "MISSING_UNION_BRANCH", "the reader's union has no branch for the writer's %s",
-                  writer->name);
+    return report_mismatch(c, reader, writer);
 }
 
 static bool compare_types(struct comparison *c, const struct avro_type *reader,
@@ -164,13 +187,9 @@ static bool compare_types(struct comparison *c, const struct avro_type *reader,
     if (reader->kind == AVRO_UNION)
         return find_branch(c, reader, writer);
     bool are_records = reader->kind == AVRO_RECORD && writer->kind == AVRO_RECORD;
-    if (!corresponds(reader, writer) && !(are_records && c->walk->work->ignores_record_names)) {
-        if (reader->kind == writer->kind)
-            return BREAKS(c, "NAME_MISMATCH", "the reader's %s has no alias for the writer's %s",
-                          reader->name, writer->name);
-        return BREAKS(c, "TYPE_MISMATCH", "the reader's %s cannot read the writer's %s", reader->name,
-                      writer->name);
-    }
+    if (!corresponds(reader, writer) && !(are_records && c->walk->work->ignores_record_names))
+        return report_mismatch(c, reader, writer);
+
     switch (reader->kind) {
     case AVRO_RECORD:
         return compare_records(c, (struct pair){reader, writer});

@@ -54,6 +54,8 @@ bool avro_fail(struct avro_walk *w, int status, const char *format, ...)
     sanitize(problem->message);
     sanitize(problem->path);
     problem->rule = NULL;
+    problem->unreadable_type = NULL;
+    problem->has_other_root_kind = false;
     /* The search for a union's branch continues after a failure, so failures must count as work. */
     w->work->steps_left -= PROBLEM_STEPS + (int64_t)w->depth;
     w->problem_depth = w->depth;

@@ -40,6 +40,8 @@ void jschema_describe(struct schema_problem *problem, const struct jschema_path 
                       va_list arguments)
 {
     problem->rule = NULL;
+    problem->unreadable_type = NULL;
+    problem->has_other_root_kind = false;
     print_path(path, problem->path, sizeof problem->path);
     end_at_character(problem->path, sizeof problem->path);
     vsnprintf(problem->message, sizeof problem->message, format, arguments);

@@ -50,7 +50,7 @@ template <typename Body> int guarded(schema_work *work, Body body) noexcept
         work->problem = make_problem(failure.path, nullptr, failure.message);
         return failure.code;
     } catch (const std::bad_alloc &) {
-        work->problem = {"$", nullptr, "out of memory"};
+        work->problem = {"$", nullptr, "out of memory", nullptr, false};
         return ERR_TOO_LARGE;
     } catch (const std::exception &exception) { /* libprotobuf throws if one of its assertions fails. */
         work->problem = make_problem("$", nullptr, exception.what());

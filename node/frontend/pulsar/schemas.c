@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #define WRAPPED_MARK "flotilla-pulsar:"
+#define WRAPPER_NAME "PulsarType" /* The start of the name of the record that wraps a schema. */
 
 static void append_text(struct bytes *out, const char *text)
 {
@@ -67,7 +68,8 @@ static void wrap(const Pulsar__Schema *schema, struct bytes *out)
     unsigned char *packed = memory_alloc(size);
     pulsar__schema__pack(&nameless, packed);
     snprintf(head, sizeof head,
-             "{\"type\":\"map\",\"values\":[{\"type\":\"record\",\"name\":\"PulsarType%u_%08x\",\"doc\":"
+             "{\"type\":\"map\",\"values\":[{\"type\":\"record\",\"name\":\"" WRAPPER_NAME
+             "%u_%08x\",\"doc\":"
              "\"" WRAPPED_MARK,
              (unsigned)schema->type, identity_of(schema));
     append_text(out, head);
@@ -156,6 +158,14 @@ static void admit_first_consumer(struct pulsar_call *call)
         pulsar_call_execute(call);
 }
 
+/* A wrapper's name stands for the type of the schema, and a plain Avro schema has no wrapper at its root. */
+static bool has_other_type(const struct registry_result *result)
+{
+    const char *name = result->unreadable_type;
+    return result->has_other_root_kind ||
+           (name != NULL && strncmp(name, WRAPPER_NAME, strlen(WRAPPER_NAME)) == 0);
+}
+
 static void on_result(struct registry_call *req, const struct registry_result *result)
 {
     struct pulsar_call *call = req->data;
@@ -164,11 +174,10 @@ static void on_result(struct registry_call *req, const struct registry_result *r
     Pulsar__Command__Type type = call->command->type;
     bool is_missing = result->status == ERR_UNKNOWN_SCHEMA_SUBJECT || result->status == ERR_UNKNOWN_SCHEMA ||
                       result->status == ERR_UNKNOWN_SCHEMA_VERSION;
-    const char *problem = result->problem_count > 0 ? result->problems[0] : result->message;
+
     if (is_missing && type == PULSAR__COMMAND__TYPE__SUBSCRIBE) {
         admit_first_consumer(call);
-    } else if (strstr(problem, "the writer's PulsarType") != NULL ||
-               strstr(problem, "TYPE_MISMATCH at $:") != NULL) {
+    } else if (has_other_type(result)) {
         pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA,
                          "the topic has a schema of another type, another key-value schema, or another "
                          "Protobuf root message; see the registry's subject TOPIC-value");
@@ -176,7 +185,7 @@ static void on_result(struct registry_call *req, const struct registry_result *r
         pulsar_call_fail(call, is_missing ? PULSAR__CODE__TOPIC_NOT_FOUND : pulsar_code_of(result->status),
                          result->message);
     } else if (result->problem_count > 0) {
-        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA, problem);
+        pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA, result->problems[0]);
     } else if (type == PULSAR__COMMAND__TYPE__GET_SCHEMA && !is_avro(&result->entries[0].schema)) {
         pulsar_call_fail(call, PULSAR__CODE__INCOMPATIBLE_SCHEMA,
                          "of the schemas that other clients register, Pulsar's can use only Avro without "

@@ -65,6 +65,10 @@ static int compile_job(struct schema_op *op)
 static void add_problem(struct schema_op *op, const struct schema_problem *problem, const char *relation)
 {
     struct schema_attempt *a = &op->attempt;
+    if (a->result.problem_count == 0 && problem->unreadable_type != NULL) {
+        a->result.unreadable_type = schema_op_print(op, "%.255s", problem->unreadable_type);
+        a->result.has_other_root_kind = problem->has_other_root_kind;
+    }
     if (a->result.problem_count < SCHEMA_PROBLEMS_MAX)
         a->problems[a->result.problem_count++] =
             schema_op_print(op, "%s at %s: %s (not %s with version %d)", problem->rule, problem->path,
@@ -143,7 +147,8 @@ static const struct schema_version *next_version(struct schema_op *op)
 
 static int compare_next(struct schema_op *op)
 {
-    static const struct schema_problem other_type = {"$", "SCHEMA_TYPE_CHANGED", "the formats differ"};
+    static const struct schema_problem other_type = {
+        .path = "$", .rule = "SCHEMA_TYPE_CHANGED", .message = "the formats differ"};
     struct schema_attempt *a = &op->attempt;
     const struct metadata *m = schema_op_metadata(op);
     if (metadata_schema_revision(m, op->request.subject) != a->change.revision)

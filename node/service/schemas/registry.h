@@ -80,8 +80,8 @@ struct registry_request {
     /* A check tests only that the schema can read the subject's data, and fails if the subject is missing. */
     bool only_reads;
     bool ignores_record_names; /* As in struct schema_work. */
-    bool force;      /* Allows IMPORT mode although versions exist. */
-    bool serialized; /* Returns a single schema in its serialized form, if its format has one. */
+    bool force;                /* Allows IMPORT mode although versions exist. */
+    bool serialized;           /* Returns a single schema in its serialized form, if its format has one. */
     /* The next versions of other subjects, each after those to which it refers. Only the subject and the
      * schema are used. */
     const struct registry_entry *planned;
@@ -118,6 +118,8 @@ struct registry_result {
     size_t count;
     const char *const *problems; /* Each names a field, the rule that it breaks, and the other version. */
     size_t problem_count;
+    const char *unreadable_type; /* Of the first problem, as in struct schema_problem. May be NULL. */
+    bool has_other_root_kind;    /* Of the first problem. */
     const char *setting;
     bool is_inherited; /* The subject has no setting of its own, so `setting` is the global one. */
 };

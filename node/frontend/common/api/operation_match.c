@@ -146,6 +146,14 @@ static json_t *select_declared(json_t *arguments, const struct api_operation *o,
     return declared;
 }
 
+/* Jansson's message ends with a quotation of the input, which may be a password. It has no other form. */
+static void remove_quoted_input(json_error_t *error)
+{
+    char *quotation = strstr(error->text, " near '");
+    if (quotation != NULL)
+        *quotation = '\0';
+}
+
 /* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}, except
  * where that would store an empty message. */
 static bool add_body(json_t *arguments, const struct api_dialect *dialect, const struct api_operation *o,
@@ -171,10 +179,7 @@ static bool add_body(json_t *arguments, const struct api_dialect *dialect, const
                        ? json_object()
                        : json_loadb((const char *)text->data, text->size, JSON_REJECT_DUPLICATES, &error);
     if (body == NULL) {
-        /* The parser's message ends with a quotation of the input, which may be a password. */
-        char *quotation = strstr(error.text, " near '");
-        if (quotation != NULL)
-            *quotation = '\0';
+        remove_quoted_input(&error);
         error_set(reason, ERR_INVALID_ARGUMENT, "the body is not a JSON object: line %d, column %d: %s",
                   error.line, error.column, error.text);
         return false;
