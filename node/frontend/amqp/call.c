@@ -148,7 +148,8 @@ enum amqp_reply amqp_reply_of(int status)
 void amqp_call_fail_with(struct amqp_call *call, int status, const char *message)
 {
     enum amqp_reply code = amqp_reply_of(status);
-    bool has_reason = message != NULL && message[0] != '\0' && strcmp(message, error_text(status)) != 0;
+    message = error_message_or_text(status, message);
+
     if (status == ERR_UNKNOWN_QUEUE)
         amqp_call_fail(call, code, "no queue '%s' in vhost '%s'", call->queue, call->vhost);
     else if (status == ERR_UNKNOWN_EXCHANGE)
@@ -157,10 +158,10 @@ void amqp_call_fail_with(struct amqp_call *call, int status, const char *message
         amqp_call_fail(call, code, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'",
                        call->queue, call->vhost);
     else if (status == ERR_EXCLUSIVE_CONSUMER)
-        amqp_call_fail(call, code, "queue '%s' in vhost '%s' in exclusive use%s%s", call->queue, call->vhost,
-                       has_reason ? ": " : "", has_reason ? message : "");
+        amqp_call_fail(call, code, "queue '%s' in vhost '%s' in exclusive use: %s", call->queue, call->vhost,
+                       message);
     else
-        amqp_call_fail(call, code, "%s", error_message_or_text(status, message));
+        amqp_call_fail(call, code, "%s", message);
 }
 
 static const char *quote(struct amqp_text value, char out[AMQP_ERROR_TEXT_SIZE])

@@ -508,6 +508,8 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
         return ERR_OVERLOADED;
     }
     const int status = owner_check_attach(q, h, attach);
+    if (status == ERR_EXCLUSIVE_CONSUMER)
+        *reason = "an exclusive consumer must be the only consumer of its queue";
     if (status != 0)
         return status;
     /* A member that returns keeps its place, because the type of absent ones is only inferred. */
