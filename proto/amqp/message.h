@@ -10,6 +10,7 @@
 
 #include "proto/amqp/content.h"
 #include "proto/arena.h"
+#include "proto/error.h"
 #include "proto/queue/message.h"
 
 /* Added on delivery if headers had to be left out. Its value is their number. */
@@ -31,7 +32,6 @@ struct amqp_import {
     struct record record;
     const char *const *hidden_keys; /* The routing keys of the header BCC. */
     size_t hidden_key_count;
-    char error[320];
 
     struct bytes headers, keys, types, scratch; /* These fields are private. */
     struct arena arena;
@@ -41,9 +41,9 @@ struct amqp_import {
 void amqp_import_init(struct amqp_import *import);
 void amqp_import_close(struct amqp_import *import);
 /* Converts a message whose content header amqp_content_decode has accepted. The record points into the
- * arguments. Returns false and sets `error` if the message is invalid. */
-bool amqp_import_message(struct amqp_import *import, const struct amqp_content *content,
-                         struct amqp_text body);
+ * arguments. Returns 0 or ERR_INVALID_ARGUMENT. */
+int amqp_import_message(struct amqp_import *import, const struct amqp_content *content, struct amqp_text body,
+                        struct error *error);
 
 /* ---- from a record to AMQP ---- */
 

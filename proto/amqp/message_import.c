@@ -137,14 +137,14 @@ static void import_reserved(struct amqp_import *import, struct amqp_text name, s
     }
 }
 
-static bool import_field(struct amqp_import *import, struct amqp_text name, struct amqp_value value)
+static int import_field(struct amqp_import *import, struct amqp_text name, struct amqp_value value,
+                        struct error *error)
 {
     bool is_cc = amqp_text_is(name, "CC"), is_bcc = amqp_text_is(name, "BCC");
-    if ((is_cc || is_bcc) && value.type != AMQP_ARRAY) {
-        snprintf(import->error, sizeof(import->error),
-                 "invalid message: the header %s must be an array of strings", is_cc ? "CC" : "BCC");
-        return false;
-    }
+    if ((is_cc || is_bcc) && value.type != AMQP_ARRAY)
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "invalid message: the header %s must be an array of strings", is_cc ? "CC" : "BCC");
+
     if (is_cc)
         import_cc(import, name, value);
     else if (is_bcc)
@@ -153,37 +153,43 @@ static bool import_field(struct amqp_import *import, struct amqp_text name, stru
         import_reserved(import, name, value);
     else if (!amqp_text_is(name, AMQP_X_DEATH) || !import_deaths(import, value))
         add_application_header(import, name, value);
-    return true;
+    return 0;
 }
 
-static bool import_table(struct amqp_import *import, struct amqp_text table)
+static int import_table(struct amqp_import *import, struct amqp_text table, struct error *error)
 {
     size_t property_count = import->types.size;
     struct reader r = amqp_iterate(table);
     struct amqp_text name;
     struct amqp_value value;
-    while (amqp_table_next(&r, &name, &value))
-        if (!import_field(import, name, value))
-            return false;
+    while (amqp_table_next(&r, &name, &value)) {
+        int status = import_field(import, name, value, error);
+        if (status != 0)
+            return status;
+    }
+
     if (table.data != NULL && import->types.size == property_count) {
         bytes_put_u8(&import->types, AMQP_EMPTY_TABLE_LETTER);
         import->needs_types = true;
     }
-    return true;
+    return 0;
 }
 
 /* ---- properties ---- */
 
-static bool check_expiration(struct amqp_import *import, struct amqp_text text)
+static int check_expiration(struct amqp_text text, struct error *error)
 {
     const struct record_header header = header_of(amqp_text_of(HEADER_TTL), text);
     int64_t ms;
     if (text.data == NULL || (message_header_number(&header, &ms) && ms <= AMQP_DURATION_MAX_MS))
-        return true;
-    snprintf(import->error, sizeof(import->error),
-             "invalid expiration '%.*s': expected a number of milliseconds, up to ten years", (int)text.size,
-             text.data);
-    return false;
+        return 0;
+
+    error_set(error, ERR_INVALID_ARGUMENT,
+              "invalid expiration '%.*s': expected a number of milliseconds, up to ten years", (int)text.size,
+              text.data);
+    if (error != NULL)
+        error->may_quote_message = true;
+    return ERR_INVALID_ARGUMENT;
 }
 
 static void import_properties(struct amqp_import *import, const struct amqp_content *content)
@@ -199,8 +205,8 @@ static void import_properties(struct amqp_import *import, const struct amqp_cont
     }
 }
 
-bool amqp_import_message(struct amqp_import *import, const struct amqp_content *content,
-                         struct amqp_text body)
+int amqp_import_message(struct amqp_import *import, const struct amqp_content *content, struct amqp_text body,
+                        struct error *error)
 {
     bytes_clear(&import->headers);
     bytes_clear(&import->keys);
@@ -212,13 +218,14 @@ bool amqp_import_message(struct amqp_import *import, const struct amqp_content *
                                      .value_size = body.size};
 
     import_properties(import, content);
-    if (!check_expiration(import, content->properties[AMQP_EXPIRATION]) ||
-        !import_table(import, content->properties[AMQP_HEADERS]))
-        return false;
-    if (import->arena.ran_out) {
-        snprintf(import->error, sizeof(import->error), "the message's headers are too large");
-        return false;
-    }
+    int status = check_expiration(content->properties[AMQP_EXPIRATION], error);
+    if (status == 0)
+        status = import_table(import, content->properties[AMQP_HEADERS], error);
+    if (status != 0)
+        return status;
+    if (import->arena.ran_out)
+        return error_set(error, ERR_INVALID_ARGUMENT, "the message's headers are too large");
+
     if (import->needs_types)
         add_header(import, amqp_text_of(HEADER_TYPES),
                    (struct amqp_text){(const char *)import->types.data, import->types.size});
@@ -226,5 +233,5 @@ bool amqp_import_message(struct amqp_import *import, const struct amqp_content *
     import->record.header_count = import->headers.size / sizeof(struct record_header);
     import->hidden_keys = (const void *)import->keys.data;
     import->hidden_key_count = import->keys.size / sizeof(const char *);
-    return true;
+    return 0;
 }

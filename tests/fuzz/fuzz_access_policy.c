@@ -17,10 +17,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)access_policy_denied(&policy, &(struct access_policy_caller){true, "t"});
     (void)redrive_policy_check(text, &error);
     (void)redrive_policy_allows(text, "q");
-    free(access_policy_remove_permission(&policy, "a", error.message, sizeof error.message));
+    free(access_policy_remove_permission(&policy, "a", &error));
     bool is_valid = access_policy_check(&policy, &error);
-    char *extended =
-        access_policy_add_permission(&policy, "*", "b", any, any, error.message, sizeof error.message);
+    char *extended = access_policy_add_permission(&policy, "*", "b", any, any, &error);
     policy.text = extended;
     ASSERT(!is_valid || extended == NULL || access_policy_denied(&policy, &client) == denied);
     free(extended);

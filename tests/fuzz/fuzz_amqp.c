@@ -54,7 +54,7 @@ static void try_content(struct amqp_text payload)
     struct bytes first_frame = {0}, second_frame = {0};
     amqp_import_init(&import);
     if (amqp_content_decode(payload, &content) &&
-        amqp_import_message(&import, &content, (struct amqp_text){0})) {
+        amqp_import_message(&import, &content, (struct amqp_text){0}, NULL) == 0) {
         export(&import.record, LARGE_FRAME, &first_frame, &first);
         bool is_plain = memmem(payload.data, payload.size, HEADER_RESERVED_PREFIX,
                                strlen(HEADER_RESERVED_PREFIX)) == NULL;
@@ -62,7 +62,7 @@ static void try_content(struct amqp_text payload)
             if (is_plain || content.properties[p].data != NULL)
                 ASSERT((first.properties[p].data == NULL) == (content.properties[p].data == NULL) &&
                        (p == AMQP_HEADERS || amqp_text_equals(first.properties[p], content.properties[p])));
-        if (amqp_import_message(&import, &first, (struct amqp_text){0}) && is_plain) {
+        if (amqp_import_message(&import, &first, (struct amqp_text){0}, NULL) == 0 && is_plain) {
             export(&import.record, LARGE_FRAME, &second_frame, &second);
             ASSERT(amqp_text_equals(payload_of(&first_frame), payload_of(&second_frame)));
         }

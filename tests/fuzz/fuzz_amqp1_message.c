@@ -30,7 +30,7 @@ static struct bytes round_trip(const void *data, size_t size)
     struct amqp1_import import;
     struct bytes message = {0};
     amqp1_import_init(&import);
-    if (amqp1_import_message(&import, data, size) == 0)
+    if (amqp1_import_message(&import, data, size, NULL) == 0)
         message = encode(&import.record);
     amqp1_import_close(&import);
     return message;

@@ -3,7 +3,7 @@
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
 #include "proto/error.h"
-#include <stdio.h>
+#include <stdlib.h>
 
 enum {
     KEPT_SOURCES_MAX = 16,
@@ -18,8 +18,7 @@ struct getting {
     struct list node; /* In the connection's `waiting_gets`, until the poll starts. */
     struct amqp_source *source;
     uint64_t remaining;
-    int status; /* Not 0 if the poll has failed or the receiver has ended. */
-    char error[AMQP_ERROR_TEXT_SIZE];
+    struct error *end; /* Why the receiver has ended, or NULL. */
 
     bool has_message;
     struct message_ref ref;
@@ -30,6 +29,7 @@ struct getting {
 static void close_getting(void *state)
 {
     struct getting *g = state;
+    free(g->end);
     g->connection->polling_gets -= list_empty(&g->node);
     list_remove(&g->node);
     bytes_close(&g->exchange);
@@ -71,8 +71,10 @@ static void on_ended(void *data, int status, const char *message)
         amqp_source_retire(source);
     } else if (source->state == AMQP_SOURCE_BUSY) {
         struct getting *g = source->channel->call->state;
-        g->status = status;
-        snprintf(g->error, sizeof(g->error), "%s", message);
+        struct error error;
+        error_set(&error, status, "%s", message);
+        free(g->end);
+        g->end = error_clone(&error);
     }
 }
 
@@ -104,17 +106,18 @@ static void on_polled(struct amqp_channel *ch, const struct source_req *req, int
     struct amqp_call *call = ch->call;
     struct getting *g = call->state;
     g->remaining = req->remaining;
-    g->status = g->status != 0 ? g->status : status;
+    if (g->end != NULL)
+        status = g->end->code;
     g->source->state = AMQP_SOURCE_READY;
     if (g->has_message)
         send_message(call, g);
-    if (g->status != 0)
+    if (status != 0)
         amqp_source_retire(g->source);
 
     if (g->has_message)
         amqp_call_end(call);
-    else if (g->status != 0)
-        amqp_call_fail_with(call, g->status, g->error);
+    else if (status != 0)
+        amqp_call_fail_with(call, status, g->end != NULL ? g->end->message : NULL);
     else
         amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_BASIC_GET_EMPTY});
     amqp_gets_resume(ch->connection);

@@ -224,9 +224,11 @@ static bool import_message(struct amqp_channel *ch, const struct amqp_message *m
         }
         *reply_to = amqp_text_of(amqp_reply_consumer_address(ch->reply_consumer));
     }
-    if (amqp_import_message(&c->frontend->import, &content, message->body))
+
+    struct error error;
+    if (amqp_import_message(&c->frontend->import, &content, message->body, &error) == 0)
         return true;
-    amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH, "%s", c->frontend->import.error);
+    amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH, "%s", error_describe(&error));
     return false;
 }
 

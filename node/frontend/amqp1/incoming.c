@@ -169,16 +169,16 @@ static void reject(struct amqp1_link *l, pn_delivery_t *d, int status, const cha
 static bool import_message(struct amqp1_link *l, pn_delivery_t *d, struct amqp_text message)
 {
     struct amqp1_import *import = &l->connection->frontend->import;
-    int rv = amqp1_import_message(import, message.data, message.size);
+    struct error error;
+    int rv = amqp1_import_message(import, message.data, message.size, &error);
     if (rv == 0 && l->is_anonymous && import->to.data == NULL) {
         reject(l, d, ERR_INVALID_ARGUMENT, "a message on a link without a target needs the property 'to'");
         return false;
     }
     if (rv == 0 && l->is_anonymous)
-        rv = destination_parse(import->to.data, import->to.size, import->to_kind, &l->destination,
-                               import->error, sizeof(import->error));
+        rv = destination_parse(import->to.data, import->to.size, import->to_kind, &l->destination, &error);
     if (rv != 0)
-        reject(l, d, rv, import->error);
+        reject(l, d, rv, error_describe(&error));
     return rv == 0;
 }
 
@@ -206,7 +206,7 @@ static void on_destination_ready(struct destination_req *req, int status)
 {
     struct amqp1_link *l = amqp1_link_resume(req, 0);
     if (status != 0)
-        reject(l, l->waiting, status, req->message);
+        reject(l, l->waiting, status, error_describe(req->error));
     else if (import_message(l, l->waiting, (struct amqp_text){(const char *)l->buffer.data, l->buffer.size}))
         send_imported(l, l->waiting);
     amqp1_unbuffer(l);

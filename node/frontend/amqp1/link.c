@@ -107,7 +107,7 @@ struct amqp1_link *amqp1_link_resume(struct destination_req *req, int status)
     amqp1_link_wake(l);
     if (status == 0)
         return l;
-    amqp1_link_fail(l, amqp1_condition_of(status), "%s", req->message);
+    amqp1_link_fail(l, amqp1_condition_of(status), "%s", error_describe(req->error));
     return NULL;
 }
 
@@ -139,12 +139,13 @@ void amqp1_link_resolve(struct amqp1_link *l, const struct amqp1_field *terminus
                                      on_temporary);
         return;
     }
+
+    struct error error;
     int rv = destination_parse(address.data != NULL ? address.data : "", address.size,
-                               is_topic ? DESTINATION_TOPIC : DESTINATION_QUEUE, &l->destination,
-                               l->req.message, sizeof(l->req.message));
+                               is_topic ? DESTINATION_TOPIC : DESTINATION_QUEUE, &l->destination, &error);
     if (rv != 0)
         amqp1_link_fail(l, rv == ERR_UNSUPPORTED ? "amqp:not-implemented" : "amqp:invalid-field", "%s",
-                        l->req.message);
+                        error_describe(&error));
     else
         resolved(l);
 }

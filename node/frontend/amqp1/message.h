@@ -18,12 +18,12 @@ enum { AMQP1_MESSAGE_MAX = MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX };
 /* The result of a conversion, and its memory, which the next conversion reuses. */
 struct amqp1_import {
     struct record record;
-    int64_t delay_ms; /* For struct publication. An absolute delivery time is in the record instead. */
-    bool has_delay, needs_dedup; /* Likewise. */
+    /* The fields of struct publication with the same names. An absolute delivery time is in the record. */
+    int64_t delay_ms;
+    bool has_delay, needs_dedup;
     /* The property `to`, for destination_parse. `data` is NULL if it is absent. */
     struct amqp_text to;
     enum destination_kind to_kind; /* From the annotations; DESTINATION_QUEUE without them. */
-    char error[INSTRUCTION_ERROR_SIZE];
 
     struct bytes headers, types, rest, joined; /* These fields are private. */
     struct arena arena;
@@ -33,9 +33,9 @@ struct amqp1_import {
 void amqp1_import_init(struct amqp1_import *import);
 void amqp1_import_close(struct amqp1_import *import);
 /* Converts the payload of a complete delivery, which need not be trusted. The result points into `data` and
- * `import`. Returns 0, or sets `error` and returns ERR_PROTOCOL
- * (amqp:decode-error), ERR_TOO_LARGE, or ERR_UNSUPPORTED (amqp:not-implemented). */
-int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size);
+ * `import`. Returns 0, ERR_PROTOCOL (amqp:decode-error), ERR_TOO_LARGE, or ERR_UNSUPPORTED
+ * (amqp:not-implemented). */
+int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size, struct error *error);
 /* Adds a reserved header, such as that of destination_origin, to the record. Has no effect for NULL. */
 void amqp1_import_add_header(struct amqp1_import *import, const struct record_header *header);
 

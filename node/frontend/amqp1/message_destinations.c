@@ -25,8 +25,7 @@ struct amqp_text amqp1_reply_to_text(const struct amqp1_sections *m, char buffer
     const struct amqp_text address = m->properties[PROPERTY_REPLY_TO].bytes;
     enum destination_kind kind = amqp1_annotated_kind(&m->values[SECTION_ANNOTATIONS], "x-opt-jms-reply-to");
     struct destination d;
-    char ignored[1];
-    if (destination_parse(address.data, address.size, kind, &d, ignored, sizeof(ignored)) != 0)
+    if (destination_parse(address.data, address.size, kind, &d, NULL) != 0)
         return address;
     destination_format(&d, buffer);
     return amqp_text_of(buffer);

@@ -387,8 +387,7 @@ static bool is_outdated(const struct export *e, struct amqp_text key)
 static void put_reply_kind(struct export *e, struct amqp_text address)
 {
     struct destination d;
-    char ignored[1];
-    if (destination_parse(address.data, address.size, DESTINATION_QUEUE, &d, ignored, sizeof(ignored)) != 0)
+    if (destination_parse(address.data, address.size, DESTINATION_QUEUE, &d, NULL) != 0)
         d.kind = DESTINATION_QUEUE;
     amqp1_put_number(put_key(e, AMQP1_SYMBOL, "x-opt-jms-reply-to"), AMQP_INT8, amqp1_jms_kind(d.kind));
 }

@@ -24,8 +24,6 @@ void amqp1_import_close(struct amqp1_import *import)
     arena_close(&import->arena);
 }
 
-#define FAIL(import, status, ...) (snprintf((import)->error, sizeof((import)->error), __VA_ARGS__), status)
-
 /* ---- the record's headers ---- */
 
 /* If the arena is full, the copy is empty and the conversion fails at its end. */
@@ -197,7 +195,8 @@ static void import_properties(struct amqp1_import *import, const struct amqp1_se
 
 /* ---- instructions for the broker ---- */
 
-static int import_instruction(struct amqp1_import *import, struct amqp_text name, struct amqp_text text)
+static int import_instruction(struct amqp1_import *import, struct amqp_text name, struct amqp_text text,
+                              struct error *error)
 {
     const struct instruction *row = instruction_find(IN_TRANSFER, name.data, name.size);
     struct record_header given = {name.data, name.size, (const unsigned char *)text.data, text.size}, added;
@@ -207,7 +206,7 @@ static int import_instruction(struct amqp1_import *import, struct amqp_text name
         return 0;
     struct publication p = {
         .record = import->record, .delay_ms = import->delay_ms, .has_delay = import->has_delay};
-    int status = instruction_apply(row, &given, &p, &added, import->error);
+    int status = instruction_apply(row, &given, &p, &added, error);
     import->record = p.record;
     import->delay_ms = p.delay_ms;
     import->has_delay = p.has_delay;
@@ -216,14 +215,15 @@ static int import_instruction(struct amqp1_import *import, struct amqp_text name
     return status;
 }
 
-static int import_annotations(struct amqp1_import *import, const struct amqp1_sections *m)
+static int import_annotations(struct amqp1_import *import, const struct amqp1_sections *m,
+                              struct error *error)
 {
     struct reader r = amqp_iterate(m->values[SECTION_ANNOTATIONS].bytes);
     struct amqp1_value key, value;
     int status = 0;
     amqp1_put_section(&import->rest, m, SECTION_ANNOTATIONS);
     while (status == 0 && amqp1_value_next(&r, &key) && amqp1_value_next(&r, &value))
-        status = import_instruction(import, key.bytes, text_of(import, &value));
+        status = import_instruction(import, key.bytes, text_of(import, &value), error);
     return status;
 }
 
@@ -252,7 +252,8 @@ static void import_reserved(struct amqp1_import *import, struct amqp_text name, 
         amqp1_import_add_header(import, &h);
 }
 
-static int import_application_properties(struct amqp1_import *import, const struct amqp1_value *map)
+static int import_application_properties(struct amqp1_import *import, const struct amqp1_value *map,
+                                         struct error *error)
 {
     struct reader r = amqp_iterate(map->bytes);
     struct amqp1_value key, value;
@@ -260,7 +261,7 @@ static int import_application_properties(struct amqp1_import *import, const stru
     int status = 0;
     while (status == 0 && amqp1_value_next(&r, &key) && amqp1_value_next(&r, &value)) {
         const struct amqp_text text = text_of(import, &value);
-        status = import_instruction(import, key.bytes, text);
+        status = import_instruction(import, key.bytes, text, error);
         if (is_reserved(key.bytes)) {
             import_reserved(import, key.bytes, text);
             continue;
@@ -300,16 +301,16 @@ static enum destination_kind kind_of_destination(const struct amqp1_value *annot
     return amqp1_annotated_kind(annotations, "x-opt-jms-dest");
 }
 
-static int import_sections(struct amqp1_import *import, const struct amqp1_sections *m)
+static int import_sections(struct amqp1_import *import, const struct amqp1_sections *m, struct error *error)
 {
     import->to = m->properties[PROPERTY_TO].bytes;
     import->to_kind = kind_of_destination(&m->values[SECTION_ANNOTATIONS]);
     import_body(import, m);
     import_header(import, m->header);
-    int status = import_annotations(import, m);
+    int status = import_annotations(import, m, error);
     import_properties(import, m);
     if (status == 0)
-        status = import_application_properties(import, &m->values[SECTION_APPLICATION_PROPERTIES]);
+        status = import_application_properties(import, &m->values[SECTION_APPLICATION_PROPERTIES], error);
     amqp1_put_section(&import->rest, m, SECTION_FOOTER);
     add_property(import, HEADER_AMQP1,
                  (struct amqp_text){(const char *)import->rest.data, import->rest.size});
@@ -319,22 +320,22 @@ static int import_sections(struct amqp1_import *import, const struct amqp1_secti
     return status;
 }
 
-int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size)
+int amqp1_import_message(struct amqp1_import *import, const void *data, size_t size, struct error *error)
 {
     struct amqp1_sections m;
     reset(import);
     const char *malformed = amqp1_sections_read((struct amqp_text){data, size}, &m);
     if (malformed != NULL)
-        return FAIL(import, ERR_PROTOCOL, "the message is not valid AMQP 1.0: check %s", malformed);
+        return error_set(error, ERR_PROTOCOL, "the message is not valid AMQP 1.0: check %s", malformed);
     size_t items =
         m.values[SECTION_APPLICATION_PROPERTIES].count + (size_t)m.values[SECTION_ANNOTATIONS].count;
     if (size - m.body.size <= MESSAGE_HEADER_BYTES_MAX && items / 2 <= APPLICATION_PROPERTIES_MAX) {
-        int status = import_sections(import, &m);
+        int status = import_sections(import, &m, error);
         if (!import->arena.ran_out)
             return status;
     }
-    return FAIL(
-        import, ERR_TOO_LARGE,
+    return error_set(
+        error, ERR_TOO_LARGE,
         "the message's properties and annotations exceed %d bytes or %d entries; move data to the body",
         MESSAGE_HEADER_BYTES_MAX, APPLICATION_PROPERTIES_MAX);
 }

@@ -34,9 +34,9 @@ static void on_client_id(struct destination_req *req, int status)
     pn_connection_t *pn = c->driver.connection;
     if (status == ERR_IN_USE) {
         pn_data_fill(pn_condition_info(pn_connection_condition(pn)), "{ss}", "invalid-field", "container-id");
-        amqp1_fail(c, "amqp:invalid-field", "%s", req->message);
+        amqp1_fail(c, "amqp:invalid-field", "%s", error_describe(req->error));
     } else if (status != 0) {
-        amqp1_fail(c, amqp1_condition_of(status), "%s", req->message);
+        amqp1_fail(c, amqp1_condition_of(status), "%s", error_describe(req->error));
     } else if (admission_establish(&c->base)) {
         c->phase = AMQP1_RUNNING;
         c->base.entry.describe = amqp1_describe;

@@ -16,7 +16,7 @@ struct amqp1_transaction {
     struct queue_transaction *work;
     struct list deliveries;
     pn_delivery_t *discharge; /* Set during the commit. */
-    char failure[320];        /* If it is not empty, the transaction cannot commit. */
+    struct error *failure;    /* If it is not NULL, the transaction cannot commit. */
 };
 
 static uint64_t id_of(const struct amqp1_field *field)
@@ -64,8 +64,12 @@ static void set_state(pn_delivery_t *d, enum amqp1_kind kind, uint64_t id)
 void amqp1_transaction_doom(struct amqp1_connection *c, uint64_t id, const char *reason)
 {
     struct amqp1_transaction *t = id != 0 ? find_open(c, id) : NULL;
-    if (t != NULL && t->failure[0] == '\0')
-        snprintf(t->failure, sizeof(t->failure), "%s", reason);
+    if (t == NULL || t->failure != NULL)
+        return;
+
+    struct error error;
+    error_set(&error, ERR_TRANSACTION_FAILED, "%s", reason);
+    t->failure = error_clone(&error);
 }
 
 void amqp1_transaction_send(struct amqp1_link *l, pn_delivery_t *d, const struct publication *publication)
@@ -107,6 +111,7 @@ static void destroy(struct amqp1_transaction *t)
     amqp1_refund(c, TRANSACTION_BYTES);
     limit_report(c->base.server->env, LIMIT_AMQP1_TRANSACTIONS, c, --c->transaction_count);
     list_remove(&t->node);
+    free(t->failure);
     free(t);
 }
 
@@ -193,17 +198,18 @@ static bool has_partial_message(struct amqp1_connection *c, uint64_t id)
 static void discharge(struct amqp1_link *l, pn_delivery_t *d, uint64_t id, bool rolls_back)
 {
     struct amqp1_transaction *t = find_open(l->connection, id);
-    char failure[sizeof(t->failure)];
     if (t == NULL || t->controller != l) {
         amqp1_incoming_reject(l, d, "amqp:transaction:unknown-id", "this link has no such open transaction");
         return;
     }
     if (has_partial_message(l->connection, id))
         amqp1_transaction_doom(l->connection, id, "a message of the transaction is incomplete");
-    if (rolls_back || t->failure[0] != '\0') {
-        strcpy(failure, t->failure);
+    if (rolls_back || t->failure != NULL) {
+        struct error *failure = t->failure;
+        t->failure = NULL;
         end(t, ERR_CANCELED);
-        respond(l, d, rolls_back ? NULL : failure);
+        respond(l, d, rolls_back ? NULL : error_describe(failure));
+        free(failure);
         return;
     }
     t->discharge = d;

@@ -280,19 +280,19 @@ void connection_keep_alive(struct connection *c)
 
 static void report_input_error(struct connection *c)
 {
-    char message[96];
+    struct error error;
     if (c->input_error == ERR_OVERLOADED)
-        snprintf(message, sizeof(message),
-                 "this node's memory for requests (memory-bytes) is used up; try again later");
+        error_set(&error, c->input_error,
+                  "this node's memory for requests (memory-bytes) is used up; try again later");
     else if (c->input_error == ERR_TOO_LARGE)
-        snprintf(message, sizeof(message), "the frame is longer than this node accepts");
+        error_set(&error, c->input_error, "the frame is longer than this node accepts");
     else if (c->input_error == ERR_UNSUPPORTED_VERSION)
-        snprintf(message, sizeof(message),
-                 "this node does not support the client's version of the %s protocol", c->protocol->name);
+        error_set(&error, c->input_error,
+                  "this node does not support the client's version of the %s protocol", c->protocol->name);
     else
-        snprintf(message, sizeof(message), "these bytes are not a frame of the %s protocol",
-                 c->protocol->name);
-    connection_fail(c, c->input_error, message);
+        error_set(&error, c->input_error, "these bytes are not a frame of the %s protocol",
+                  c->protocol->name);
+    connection_fail(c, error.code, error_describe(&error));
 }
 
 static void begin_leaving(struct connection *c)

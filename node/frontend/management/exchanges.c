@@ -93,11 +93,11 @@ static void put_exchange(struct api_call *call)
     const char *name = api_string(call, "exchange", "");
     if (!amqp_plan_exchange_json(&d->plan, management_declared(call), &error) ||
         exchange_type_parse(d->plan.type) == 0) {
-        char detail[1024];
-        snprintf(detail, sizeof(detail), "invalid arg '%s' for exchange '%s' in vhost '%s': %s", error.name,
-                 name, api_vhost(call), error.reason);
+        struct error failure;
+        error_set(&failure, ERR_INVALID_ARGUMENT, "invalid arg '%s' for exchange '%s' in vhost '%s': %s",
+                  error.name, name, api_vhost(call), error.reason);
         bytes_close(&d->plan.declaration);
-        api_fail(call, ERR_INVALID_ARGUMENT, detail);
+        api_fail(call, failure.code, error_describe(&failure));
         return;
     }
     d->exchange = (struct exchange_meta){

@@ -54,33 +54,31 @@ static bool encode_property(struct encoded_message *m, enum amqp_property proper
     return true;
 }
 
-/* Converts the request into `m->import`. Returns false and sets its `error` if the message is invalid. */
-static bool encode_message(struct api_call *call, struct encoded_message *m)
+/* Converts the request into `m->import`. Returns 0 or ERR_INVALID_ARGUMENT. */
+static int encode_message(struct api_call *call, struct encoded_message *m, struct error *error)
 {
     const json_t *properties = json_object_get(json_object_get(call->arguments, ARGUMENT_BODY), "properties");
     const char *encoding = api_string(call, "payload_encoding", "");
     struct amqp_text body = amqp_text_of(api_string(call, "payload", ""));
     for (enum amqp_property p = 0; p < AMQP_PROPERTIES; p++) {
         const json_t *value = json_object_get(properties, property_names[p]);
-        if (value != NULL && !json_is_null(value) && !encode_property(m, p, value)) {
-            snprintf(m->import.error, sizeof(m->import.error), "the property %s has the wrong type or size",
-                     property_names[p]);
-            return false;
-        }
+        if (value != NULL && !json_is_null(value) && !encode_property(m, p, value))
+            return error_set(error, ERR_INVALID_ARGUMENT, "the property %s has the wrong type or size",
+                             property_names[p]);
     }
+
     ssize_t size = strcmp(encoding, "string") == 0 ? (ssize_t)body.size : -1;
     if (strcmp(encoding, "base64") == 0) {
         char *decoded = api_allocate(call, body.size);
         size = base64_decode(body.data, body.size, decoded, body.size);
         body.data = decoded;
     }
-    if (size < 0) {
-        snprintf(m->import.error, sizeof(m->import.error),
-                 "payload_encoding must be string, or base64 with a payload in base64");
-        return false;
-    }
+    if (size < 0)
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "payload_encoding must be string, or base64 with a payload in base64");
+
     m->content.body_size = body.size = (size_t)size;
-    return amqp_import_message(&m->import, &m->content, body);
+    return amqp_import_message(&m->import, &m->content, body, error);
 }
 
 static void on_published(void *data, const struct publish_result *result)
@@ -120,9 +118,10 @@ static void send_message(struct api_call *call, const struct amqp_import *import
 static void publish(struct api_call *call)
 {
     struct encoded_message m = {0};
+    struct error error;
     amqp_import_init(&m.import);
-    if (!encode_message(call, &m))
-        api_fail(call, ERR_INVALID_ARGUMENT, m.import.error);
+    if (encode_message(call, &m, &error) != 0)
+        api_fail(call, error.code, error_describe(&error));
     else if (api_check_quota(call, QUOTA_PRODUCE))
         send_message(call, &m.import);
     amqp_import_close(&m.import);

@@ -289,12 +289,11 @@ static bool check_measured(struct api_call *call, const json_t *item)
     if (!is_selected || is_measured(item) || api_boolean(call, "disable_stats") ||
         !can_measure(management_find_queue(call, item)))
         return true;
-    char detail[512];
-    snprintf(detail, sizeof(detail),
-             "the counts of queue '%s' are unknown, because its leader does not respond; retry, or add "
-             "disable_stats=true",
-             management_text(item, "name"));
-    api_fail(call, ERR_LEADER_NOT_AVAILABLE, detail);
+    api_fail_format(
+        call, ERR_LEADER_NOT_AVAILABLE,
+        "the counts of queue '%s' are unknown, because its leader does not respond; retry, or add "
+        "disable_stats=true",
+        management_text(item, "name"));
     return false;
 }
 
@@ -407,11 +406,11 @@ static void put_queue(struct api_call *call)
     const char *name = api_string(call, "queue", "");
     const char *default_type = vhost_default_queue_type(call->session, api_vhost(call));
     if (!amqp_plan_queue_json_with_default(&d->plan, management_declared(call), default_type, &error)) {
-        char detail[1024];
-        snprintf(detail, sizeof(detail), "invalid arg '%s' for queue '%s' in vhost '%s': %s", error.name,
-                 name, api_vhost(call), error.reason);
+        struct error failure;
+        error_set(&failure, ERR_INVALID_ARGUMENT, "invalid arg '%s' for queue '%s' in vhost '%s': %s",
+                  error.name, name, api_vhost(call), error.reason);
         amqp_queue_plan_close(&d->plan);
-        api_fail(call, ERR_INVALID_ARGUMENT, detail);
+        api_fail(call, failure.code, error_describe(&failure));
         return;
     }
     d->declaration =

@@ -61,9 +61,9 @@ static void respond(struct request *r, json_t *result)
 /* Reports that a change may have taken effect, and stops the client's retries. */
 static void fail_as_unknown(struct request *r, const char *reason, const char *detail)
 {
-    char text[1024];
-    snprintf(text, sizeof(text), "the change may have taken effect; %s%s", reason, detail);
-    Flotilla__Status status = status_make(ERR_OUTCOME_UNKNOWN, text);
+    struct error error;
+    error_set(&error, ERR_OUTCOME_UNKNOWN, "the change may have taken effect; %s%s", reason, detail);
+    Flotilla__Status status = status_make(error.code, error_describe(&error));
     status.is_final = true;
     request_fail_status(r, &status);
 }

@@ -9,7 +9,6 @@
 #include "proto/schema/client_recovery.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 
 struct handler {
     const ProtobufCMessageDescriptor *request;
@@ -57,10 +56,10 @@ const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type)
 
 static void reject_unknown(struct native_connection *c, const struct frame *frame)
 {
-    char message[96];
-    snprintf(message, sizeof(message), "this node does not know requests of type %u", frame->head.type);
+    struct error error;
+    error_set(&error, ERR_UNSUPPORTED, "this node does not know requests of type %u", frame->head.type);
     c->base.server->counters.protocol_errors++;
-    request_send_error(c, frame->head.correlation, ERR_UNSUPPORTED, message);
+    request_send_error(c, frame->head.correlation, error.code, error_describe(&error));
 }
 
 static void run_handler(struct request *r, const struct handler *handler, const struct frame *frame)
@@ -74,10 +73,11 @@ static void run_handler(struct request *r, const struct handler *handler, const 
         handler->handle(r, message);
         return;
     }
-    char text[96];
-    snprintf(text, sizeof(text), "the header of the %s request is malformed", frame_type_name(r->type));
+
+    struct error error;
+    error_set(&error, ERR_PROTOCOL, "the header of the %s request is malformed", frame_type_name(r->type));
     r->server->counters.protocol_errors++;
-    request_fail(r, ERR_PROTOCOL, text);
+    request_fail(r, error.code, error_describe(&error));
 }
 
 static bool frame_is_allowed(struct native_connection *c, const struct frame *frame)

@@ -4,34 +4,31 @@
 #include "proto/error.h"
 #include "proto/version.h"
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-static int negotiate_version(const Flotilla__HelloRequest *m, uint32_t *version, char *message,
-                             size_t message_size)
+static int negotiate_version(const Flotilla__HelloRequest *m, uint32_t *version, struct error *error)
 {
     uint32_t high = m->max_version < FRAME_PROTOCOL_MAX ? m->max_version : FRAME_PROTOCOL_MAX;
     uint32_t low = m->min_version > FRAME_PROTOCOL_MIN ? m->min_version : FRAME_PROTOCOL_MIN;
     *version = high;
     if (low <= high)
         return 0;
-    snprintf(message, message_size,
-             "the client supports protocol versions %" PRIu32 " to %" PRIu32 ", this node %d to %d",
-             m->min_version, m->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
-    return ERR_UNSUPPORTED_VERSION;
+    return error_set(error, ERR_UNSUPPORTED_VERSION,
+                     "the client supports protocol versions %" PRIu32 " to %" PRIu32 ", this node %d to %d",
+                     m->min_version, m->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
 }
 
 static int check_hello(const struct server *s, const Flotilla__HelloRequest *m, uint32_t *version,
-                       char *message, size_t message_size)
+                       struct error *error)
 {
-    int rv = negotiate_version(m, version, message, message_size);
+    int rv = negotiate_version(m, version, error);
     if (rv != 0)
         return rv;
     if (m->cluster_id[0] == '\0' || strcmp(m->cluster_id, s->config->cluster_id) == 0)
         return 0;
-    snprintf(message, message_size, "this node belongs to cluster %.63s, the client asked for %.63s",
-             s->config->cluster_id, m->cluster_id);
-    return ERR_CLUSTER_MISMATCH;
+    return error_set(error, ERR_CLUSTER_MISMATCH,
+                     "this node belongs to cluster %.63s, the client asked for %.63s", s->config->cluster_id,
+                     m->cluster_id);
 }
 
 static void respond(struct request *r, uint32_t version)
@@ -62,13 +59,13 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     const Flotilla__HelloRequest *m = (const Flotilla__HelloRequest *)message;
     struct connection *c = r->connection;
     struct server *s = r->server;
-    char reason[256];
+    struct error error;
     uint32_t version;
-    int rv = check_hello(s, m, &version, reason, sizeof(reason));
+    int rv = check_hello(s, m, &version, &error);
     if (rv != 0) {
         LOG_REJECTION(c, "rejected a client handshake", "peer=%s error=%s", env_stream_peer(c->stream),
                       error_name(rv));
-        request_fail(r, rv, reason);
+        request_fail(r, rv, error_describe(&error));
         connection_finish(c);
         return;
     }

@@ -88,9 +88,9 @@ void pulsar_call_fail(struct pulsar_call *call, Pulsar__Code code, const char *t
 
 static void fail_on_topic(struct pulsar_call *call, int status, const char *reason)
 {
-    char text[640];
-    snprintf(text, sizeof text, "topic '%s': %s", call->topic.name, error_message_or_text(status, reason));
-    pulsar_call_fail(call, pulsar_code_of(status), text);
+    struct error error;
+    error_set(&error, status, "topic '%s': %s", call->topic.name, error_message_or_text(status, reason));
+    pulsar_call_fail(call, pulsar_code_of(status), error_describe(&error));
 }
 
 /* Returns 0 or a denial. A consumer's rights are those of its subscription, which are checked later. */

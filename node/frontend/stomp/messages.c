@@ -66,13 +66,13 @@ static bool resolve_alias(struct stomp_connection *c, struct destination *d)
 bool stomp_resolve(struct stomp_connection *c, const char *address, const char *routing_type,
                    struct destination *d)
 {
-    char message[400];
+    struct error error;
     if (address == NULL)
         return stomp_reject(c, "the header destination is missing");
     bool is_topic = routing_type != NULL && strcasecmp(routing_type, "MULTICAST") == 0;
     if (destination_parse(address, strlen(address), is_topic ? DESTINATION_TOPIC : DESTINATION_QUEUE, d,
-                          message, sizeof message) != 0)
-        return stomp_reject(c, "%s", message);
+                          &error) != 0)
+        return stomp_reject(c, "%s", error_describe(&error));
     const char *fitting = destination_is_queue(d) ? "ANYCAST" : "MULTICAST";
     /* In Artemis, a queue that is named together with its address can have either type. */
     if (routing_type != NULL && strcasecmp(routing_type, fitting) != 0 && strstr(address, "::") == NULL)
@@ -174,12 +174,12 @@ static bool import_header(struct stomp_connection *c, const struct stomp_header 
     struct record_header h = header_of(given->name, given->value);
     const struct instruction *row = instruction_find(IN_SEND, h.key, h.key_size);
     struct record_header added = {0};
-    char error[INSTRUCTION_ERROR_SIZE];
+    struct error error;
     if (utf8_span(given->name, h.key_size) < h.key_size ||
         utf8_span(given->value, h.value_size) < h.value_size)
         return stomp_reject(c, "the names and values of headers must be UTF-8");
-    if (row != NULL && instruction_apply(row, &h, p, &added, error) != 0)
-        return stomp_reject(c, "%s", error);
+    if (row != NULL && instruction_apply(row, &h, p, &added, &error) != 0)
+        return stomp_reject(c, "%s", error_describe(&error));
     if (added.key != NULL)
         add_header(c, &p->record, added);
     if (!message_header_is_reserved(&h) && is_passed_on(&h, row))
@@ -331,7 +331,7 @@ static void put_reply_to(struct stomp_connection *c, const struct record_header 
     struct destination d;
     if (h == NULL || h->value == NULL)
         return;
-    if (destination_parse((const char *)h->value, h->value_size, DESTINATION_QUEUE, &d, NULL, 0) == 0)
+    if (destination_parse((const char *)h->value, h->value_size, DESTINATION_QUEUE, &d, NULL) == 0)
         put_address(c, HEADER_REPLY_TO, &d);
     else
         put_renamed(c, HEADER_REPLY_TO, h->value, h->value_size);

@@ -273,7 +273,7 @@ struct destination_req *stomp_destination_req(struct stomp_connection *c)
 
 void stomp_on_destination(struct destination_req *req, int status)
 {
-    stomp_resume(req->data, status, req->message);
+    stomp_resume(req->data, status, error_describe(req->error));
 }
 
 static int next_frame(struct connection *base)

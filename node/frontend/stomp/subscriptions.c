@@ -271,13 +271,13 @@ static void read_durable_name(const struct stomp_frame *f, struct subscription_o
 /* Returns false if it has rejected the frame. */
 static bool check_options(struct stomp_connection *c, const struct stomp_frame *f)
 {
-    char error[INSTRUCTION_ERROR_SIZE];
+    struct error error;
     for (const struct stomp_header *h = f->headers; h < f->headers + f->header_count; h++) {
         const struct record_header given = {h->name, strlen(h->name), (const unsigned char *)h->value,
                                             strlen(h->value)};
         const struct instruction *row = instruction_find(IN_SUBSCRIBE, given.key, given.key_size);
-        if (row != NULL && instruction_check(row, &given, error) != 0)
-            return stomp_reject(c, "%s", error);
+        if (row != NULL && instruction_check(row, &given, &error) != 0)
+            return stomp_reject(c, "%s", error_describe(&error));
     }
     return true;
 }

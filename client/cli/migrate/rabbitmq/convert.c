@@ -241,8 +241,8 @@ enum conversion_result converter_run(struct converter *c, const struct rabbit_de
             return reject(c, "an expiration of 0 would drop the message");
         deduct_age(c, &content, now_ms);
     }
-    if (!amqp_import_message(&c->import, &content, text_of(&d->body)))
-        return reject(c, c->import.error);
+    if (amqp_import_message(&c->import, &content, text_of(&d->body), &c->import_error) != 0)
+        return reject(c, error_describe(&c->import_error));
     if (!message_header_number(message_header(&c->import.record, HEADER_PRIORITY), &c->priority))
         c->priority = -1;
     build_message(c, d, &content, origin == FROM_RESCUE);

@@ -31,6 +31,7 @@ struct converter {
     int64_t priority; /* -1 if the message has none. */
 
     struct amqp_import import; /* These fields are private. */
+    struct error import_error;
     struct bytes table, headers, amqp1_form;
     struct death death;
     char ttl[AMQP_NUMBER_TEXT_SIZE];

@@ -122,7 +122,7 @@ static const char *interpret_name(struct destination *d)
 }
 
 int destination_parse(const char *text, size_t size, enum destination_kind plain_kind, struct destination *d,
-                      char *message, size_t message_size)
+                      struct error *error)
 {
     struct form form = {"", plain_kind, false};
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++)
@@ -134,7 +134,8 @@ int destination_parse(const char *text, size_t size, enum destination_kind plain
     const char *fault = form.kind == DESTINATION_EXCHANGE
                             ? parse_exchange(name, name_size, d)
                             : copy_name(name, name_size, form.is_rabbitmq, d->name);
-    int error = ERR_INVALID_ARGUMENT;
+
+    int status = ERR_INVALID_ARGUMENT;
     if (fault != NULL || d->kind == DESTINATION_EXCHANGE) {
         /* The name has no further meaning. */
     } else if (starts_with(d->name, GENERATED_QUEUE_PREFIX)) {
@@ -146,14 +147,14 @@ int destination_parse(const char *text, size_t size, enum destination_kind plain
     } else if (!form.is_rabbitmq && !destination_is_reply(d) &&
                (d->kind == DESTINATION_QUEUE || d->kind == DESTINATION_TOPIC) &&
                (fault = interpret_name(d)) != NULL) {
-        error = ERR_UNSUPPORTED;
+        status = ERR_UNSUPPORTED;
     }
+
     if (fault == NULL && d->name[0] == '\0')
         fault = "the name is empty";
     if (fault == NULL)
         return 0;
-    snprintf(message, message_size, "destination '%.*s': %s", size < 200 ? (int)size : 200, text, fault);
-    return error;
+    return error_set(error, status, "destination '%.*s': %s", size < 200 ? (int)size : 200, text, fault);
 }
 
 /* ---- formatting ---- */
@@ -173,7 +174,7 @@ static bool parses_as(const char *text, const struct destination *d)
 {
     struct destination parsed;
     return utf8_span(text, strcspn(text, "\r\n")) == strlen(text) && /* Otherwise no header can hold it. */
-           destination_parse(text, strlen(text), DESTINATION_QUEUE, &parsed, NULL, 0) == 0 &&
+           destination_parse(text, strlen(text), DESTINATION_QUEUE, &parsed, NULL) == 0 &&
            parsed.kind == d->kind && strcmp(parsed.name, d->name) == 0;
 }
 

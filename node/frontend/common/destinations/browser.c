@@ -8,11 +8,9 @@
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { PAGE_MESSAGES_DEFAULT = 64, PAGE_MESSAGES_MAX = 256, QUEUE_CHECK_MS = 500, OUTPUT_RETRY_MS = 50 };
@@ -41,11 +39,39 @@ struct browser {
     size_t unsettled;
     uint64_t cost_ns; /* Of the selector, since the last pause. */
     struct env_timer timer, queue_check;
-    int status;
-    char error[512];
+    struct error *failure; /* The first one, or NULL. */
     bool is_scanning, is_complete, has_ended;
     bool is_closed, is_in_callback; /* A closed browser is freed when neither a scan nor a callback runs. */
 };
+
+static void record_failure(struct browser *b, const struct error *error)
+{
+    if (b->failure == NULL)
+        b->failure = error_clone(error);
+}
+
+ERROR_FORMAT(3) static void fail(struct browser *b, int status, const char *format, ...)
+{
+    struct error error;
+    va_list arguments;
+    va_start(arguments, format);
+    error_vset(&error, status, format, arguments);
+    va_end(arguments);
+    record_failure(b, &error);
+}
+
+/* The owner may close the browser in the callback, so it gets a copy of the failure. */
+static void report_end(struct browser *b)
+{
+    struct error error;
+    if (b->failure != NULL)
+        error_copy(&error, b->failure);
+    else
+        error_clear(&error);
+
+    b->has_ended = true;
+    b->options.ended(b->options.data, error.code, error_describe(&error));
+}
 
 static struct listed_message *take_first(struct browser *b)
 {
@@ -63,6 +89,7 @@ static void free_if_idle(struct browser *b)
         free(take_first(b));
     env_timer_stop(b->source.env, &b->timer);
     selector_destroy(b->selector);
+    free(b->failure);
     free(b);
 }
 
@@ -70,8 +97,9 @@ static void advance(struct env_timer *timer);
 
 static bool may_deliver(struct browser *b, size_t size_bytes)
 {
-    return !b->is_closed && b->status == 0 && source_may_deliver(&b->source) && b->cost_ns < time_slice_ns &&
-           source_count_unsettled(&b->source, b->unsettled) > 0 && session_may_output(b->session, size_bytes);
+    return !b->is_closed && b->failure == NULL && source_may_deliver(&b->source) &&
+           b->cost_ns < time_slice_ns && source_count_unsettled(&b->source, b->unsettled) > 0 &&
+           session_may_output(b->session, size_bytes);
 }
 
 static void offer(struct browser *b, const struct delivery *delivery)
@@ -82,10 +110,9 @@ static void offer(struct browser *b, const struct delivery *delivery)
     uint64_t cost = b->selector != NULL ? selector_cost(b->selector, record_sizes_of(record)) : 0;
     b->cost_ns += cost;
     if (cost > ROUTING_COST_MAX) {
-        b->status = ERR_TOO_LARGE;
-        snprintf(b->error, sizeof b->error,
-                 "the selector takes too long for a message with %zu headers; use a simpler one",
-                 record->header_count);
+        fail(b, ERR_TOO_LARGE,
+             "the selector takes too long for a message with %zu headers; use a simpler one",
+             record->header_count);
     } else if (b->selector == NULL || selector_matches_at(b->selector, record, &position)) {
         b->source.credit -= b->source.has_credit;
         b->unsettled += b->options.awaits_settlements;
@@ -124,10 +151,9 @@ static void on_scanned(struct inspect_req *req, int status)
 {
     struct browser *b = req->data;
     b->is_scanning = false;
-    if (b->status == 0 && status != 0) {
-        b->status = status;
-        snprintf(b->error, sizeof b->error, "%s", error_describe(req->error));
-    }
+    if (status != 0)
+        record_failure(b, req->error);
+
     b->is_complete = req->is_complete && b->dropped_bytes == 0;
     if (b->dropped_bytes == 0) {
         b->scan.cursor = req->cursor;
@@ -170,8 +196,9 @@ static void wake(struct message_source *s)
 static void check_access(struct browser *b)
 {
     const struct queue_meta *q = view_opened_queue(b->session->service, b->options.queue_id);
-    if (q != NULL && (b->status = authorize_queue(b->session, NULL, ACL_READ, q->vhost, q->name)) != 0)
-        snprintf(b->error, sizeof b->error, "the user may no longer read queue '%.200s'", q->name);
+    int status = q != NULL ? authorize_queue(b->session, NULL, ACL_READ, q->vhost, q->name) : 0;
+    if (status != 0)
+        fail(b, status, "the user may no longer read queue '%.200s'", q->name);
 }
 
 static void advance(struct env_timer *timer)
@@ -179,25 +206,26 @@ static void advance(struct env_timer *timer)
     struct browser *b = container_of(timer, struct browser, timer);
     if (b->is_scanning)
         return;
-    if (b->status == 0 && !b->is_closed && !list_empty(&b->page) && !b->session->service->is_stopped)
+    if (b->failure == NULL && !b->is_closed && !list_empty(&b->page) && !b->session->service->is_stopped)
         check_access(b);
     deliver_page(b);
+
     uint64_t pause_ns = b->cost_ns >= time_slice_ns ? b->cost_ns : 0;
     b->cost_ns = 0;
-    if (b->status == 0) {
+    if (b->failure == NULL) {
         b->is_in_callback = true;
         source_advance_drain(&b->source, b->is_complete && list_empty(&b->page));
         b->is_in_callback = false;
     }
+
     if (b->is_closed) {
         free_if_idle(b);
         return;
     }
     if (b->has_ended)
         return;
-    if (b->status != 0 || (b->is_complete && list_empty(&b->page))) {
-        b->has_ended = true;
-        b->options.ended(b->options.data, b->status, b->error);
+    if (b->failure != NULL || (b->is_complete && list_empty(&b->page))) {
+        report_end(b);
     } else if (pause_ns > 0) {
         env_timer_start(b->source.env, &b->timer, pause_ns, advance);
     } else if (list_empty(&b->page) && (b->dropped_bytes == 0 || may_deliver(b, b->dropped_bytes))) {
@@ -215,15 +243,15 @@ static void check_queue(struct env_timer *timer)
 {
     struct browser *b = container_of(timer, struct browser, queue_check);
     const struct service *s = b->session->service;
-    if (b->status != 0 || s->is_stopped)
+    if (b->failure != NULL || s->is_stopped)
         return;
     if (b->is_scanning || view_opened_queue(s, b->options.queue_id) != NULL) {
         env_timer_start(b->source.env, timer, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
         return;
     }
-    b->has_ended = true;
-    b->status = ERR_UNKNOWN_QUEUE;
-    b->options.ended(b->options.data, b->status, "the queue has been deleted");
+
+    fail(b, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+    report_end(b);
 }
 
 static int settle(struct message_source *s, struct message_ref ref, enum message_outcome outcome)
@@ -260,16 +288,15 @@ struct message_source *browser_open(const struct session *session, const struct 
     b->req.data = b;
     b->scan = (struct scan){SCAN_LIST, .each = on_listed};
     list_init(&b->page);
-    if (options->selector != NULL)
-        b->status =
-            error_to_buffer(selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, &error),
-                            &error, b->error, sizeof b->error);
+
+    if (options->selector != NULL &&
+        selector_compile_as(SELECTOR_JMS, options->selector, &b->selector, &error) != 0)
+        record_failure(b, &error);
     const char *denial =
         source_admit(&b->source, session, sizeof *b + SCAN_BYTES + selector_memory_bytes(b->selector));
-    if (denial != NULL) {
-        b->status = ERR_OVERLOADED;
-        snprintf(b->error, sizeof b->error, "%s", denial);
-    }
+    if (denial != NULL)
+        fail(b, ERR_OVERLOADED, "%s", denial);
+
     wake(&b->source);
     env_timer_start(b->source.env, &b->queue_check, QUEUE_CHECK_MS * NS_PER_MS, check_queue);
     return &b->source;

@@ -131,7 +131,6 @@ static void on_finished(struct env_task *task)
 {
     struct destination_op *op = container_of(task, struct destination_op, task);
     struct destination_req *req = op->req;
-    destination_cb cb = op->cb;
     int status = op->error.code;
     if (op->all != NULL) {
         list_remove(&op->node);
@@ -141,16 +140,15 @@ static void on_finished(struct env_task *task)
         if (op->is_temporary && !op->owns_queue && req == NULL)
             destination_delete_temporary(op->all, &op->destination);
     }
+
     if (req != NULL) {
         req->op = NULL;
         req->subscription = status == 0 && op->is_consumer ? subscription_create(op) : NULL;
         req->destination = op->destination;
-        snprintf(req->message, sizeof req->message, "%.*s", (int)sizeof req->message - 1,
-                 status != 0 ? op->error.message : "");
+        req->error = &op->error;
+        op->cb(req, status);
     }
     free(op);
-    if (req != NULL)
-        cb(req, status);
 }
 
 /* The explanation of an error is in `op->error`. */
@@ -550,8 +548,8 @@ static bool adopt_definition(struct destination_op *op, const struct queue_meta 
     snprintf(op->address, sizeof op->address, "%s", attribute_of(q, ATTRIBUTE_DESTINATION));
     snprintf(op->selector, sizeof op->selector, "%s", attribute_of(q, ATTRIBUTE_SELECTOR));
     op->is_no_local = strcmp(attribute_of(q, ATTRIBUTE_NO_LOCAL), "true") == 0;
-    return destination_parse(op->address, strlen(op->address), DESTINATION_TOPIC, &op->destination, NULL,
-                             0) == 0;
+    return destination_parse(op->address, strlen(op->address), DESTINATION_TOPIC, &op->destination, NULL) ==
+           0;
 }
 
 static void on_subscription_found(struct destination_op *op, int status);
@@ -681,16 +679,19 @@ static void on_private_queue_declared(struct destination_op *op, int status)
 static bool take_selector(struct destination_op *op, const char *text)
 {
     struct selector *selector = NULL;
-    struct error error;
     if (text == NULL || text[strspn(text, " \t\r\n")] == '\0')
         return true;
-    int rc = selector_compile_as(SELECTOR_JMS, text, &selector, &error);
+
+    int status = selector_compile_as(SELECTOR_JMS, text, &selector, &op->error);
     selector_destroy(selector);
-    if (rc != 0)
-        fail(op, rc, "invalid selector: %s", error_describe(&error));
-    else
-        snprintf(op->selector, sizeof op->selector, "%s", text);
-    return rc == 0;
+    if (status != 0) {
+        error_wrap(&op->error, "invalid selector");
+        finish(op, status);
+        return false;
+    }
+
+    snprintf(op->selector, sizeof op->selector, "%s", text);
+    return true;
 }
 
 void subscription_open(struct destinations *all, struct destination_req *req,

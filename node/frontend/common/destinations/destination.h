@@ -7,6 +7,7 @@
 #define FRONTEND_COMMON_DESTINATIONS_DESTINATION_H
 
 #include "node/service/queues/publish/publisher.h"
+#include "proto/error.h"
 
 enum destination_kind {
     DESTINATION_QUEUE,
@@ -27,10 +28,9 @@ struct destination {
 };
 
 /* Parses ActiveMQ's, Artemis's and RabbitMQ's forms of address. A name without a prefix has `plain_kind`,
- * unless it is that of a temporary destination. Returns 0, or ERR_INVALID_ARGUMENT or ERR_UNSUPPORTED with a
- * message. */
+ * unless it is that of a temporary destination. Returns 0, ERR_INVALID_ARGUMENT or ERR_UNSUPPORTED. */
 int destination_parse(const char *text, size_t size, enum destination_kind plain_kind, struct destination *d,
-                      char *message, size_t message_size);
+                      struct error *error);
 /* Writes the form that the header reply-to stores. It is the plain name for a queue. */
 void destination_format(const struct destination *d, char text[DESTINATION_TEXT_SIZE]);
 /* Sets the exchange, the routing key and `is_mandatory`. They point into `d`. */
@@ -48,9 +48,9 @@ void destinations_close(struct destinations *all);
 struct destination_req {
     void *data;
     /* Results. */
-    struct destination destination;    /* Of destination_create_temporary. */
+    struct destination destination;                /* Of destination_create_temporary. */
     struct destination_subscription *subscription; /* Of subscription_open. */
-    char message[512];                 /* Explains an error. */
+    const struct error *error;                     /* Explains a failure. Valid only during the callback. */
 
     struct destination_op *op; /* Private. */
 };

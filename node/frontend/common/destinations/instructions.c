@@ -6,7 +6,6 @@
 #include "proto/queue/exchange_delay.h"
 #include "proto/queue/expiry.h"
 #include "proto/util/minmax.h"
-#include <stdio.h>
 #include <strings.h>
 
 #define NO_REPETITION   "a message is delivered once; send one for each time"
@@ -139,15 +138,13 @@ static bool has_value(const struct record_header *h, const char *text)
     return h->value_size == strlen(text) && strncasecmp((const char *)h->value, text, h->value_size) == 0;
 }
 
-int instruction_check(const struct instruction *row, const struct record_header *given,
-                      char error[INSTRUCTION_ERROR_SIZE])
+int instruction_check(const struct instruction *row, const struct record_header *given, struct error *error)
 {
     bool is_set = given->value_size > 0 && !has_value(given, "0") && !has_value(given, "false");
     if (row->effect != EFFECT_REJECTED && !(row->effect == EFFECT_REJECTED_IF_SET && is_set))
         return 0;
-    snprintf(error, INSTRUCTION_ERROR_SIZE, "%.*s is not supported: %s", (int)min_size(given->key_size, 100),
-             given->key, row->text);
-    return ERR_UNSUPPORTED;
+    return error_set(error, ERR_UNSUPPORTED, "%.*s is not supported: %s", (int)min_size(given->key_size, 100),
+                     given->key, row->text);
 }
 
 /* Returns 1 if the value is to be stored, 0 if not, or ERR_PROTOCOL. */
@@ -198,15 +195,14 @@ static int apply_effect(enum instruction_effect effect, const struct record_head
 }
 
 int instruction_apply(const struct instruction *row, const struct record_header *given, struct publication *p,
-                      struct record_header *added, char error[INSTRUCTION_ERROR_SIZE])
+                      struct record_header *added, struct error *error)
 {
     *added = (struct record_header){0};
     int result = apply_effect(row->effect, given, p);
-    if (result < 0) {
-        snprintf(error, INSTRUCTION_ERROR_SIZE, "invalid message: %s must be a whole number %s", row->name,
-                 row->effect == EFFECT_GROUP_SEQUENCE ? "of 32 bits" : "that is not negative");
-        return result;
-    }
+    if (result < 0)
+        return error_set(error, result, "invalid message: %s must be a whole number %s", row->name,
+                         row->effect == EFFECT_GROUP_SEQUENCE ? "of 32 bits" : "that is not negative");
+
     if (result > 0 && row->text != NULL && message_header(&p->record, row->text) == NULL)
         *added = (struct record_header){row->text, strlen(row->text), given->value, given->value_size};
     return instruction_check(row, given, error);

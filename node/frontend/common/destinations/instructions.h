@@ -7,6 +7,7 @@
 #define FRONTEND_COMMON_DESTINATIONS_INSTRUCTIONS_H
 
 #include "node/service/queues/publish/publisher.h"
+#include "proto/error.h"
 
 enum instruction_place {
     IN_SEND = 1, /* A header of STOMP, like the next one. */
@@ -56,15 +57,12 @@ extern const struct instruction instructions[]; /* A row without a name ends it.
 /* Returns the first matching row, or NULL. */
 const struct instruction *instruction_find(enum instruction_place place, const char *name, size_t size);
 
-enum { INSTRUCTION_ERROR_SIZE = 320 };
-
-/* Returns 0, or ERR_UNSUPPORTED with an error if the row rejects the value. */
-int instruction_check(const struct instruction *row, const struct record_header *given,
-                      char error[INSTRUCTION_ERROR_SIZE]);
+/* Returns 0, or ERR_UNSUPPORTED if the row rejects the value. */
+int instruction_check(const struct instruction *row, const struct record_header *given, struct error *error);
 /* Applies an instruction of a message to `p`, except that it returns the header to add in `added`, whose key
  * is NULL if there is none. Both may then point into `given`. Returns the result of instruction_check, or
- * ERR_PROTOCOL with an error for an invalid value. */
+ * ERR_PROTOCOL for an invalid value. */
 int instruction_apply(const struct instruction *row, const struct record_header *given, struct publication *p,
-                      struct record_header *added, char error[INSTRUCTION_ERROR_SIZE]);
+                      struct record_header *added, struct error *error);
 
 #endif

@@ -448,13 +448,13 @@ void http_reload(struct http *h)
     if (!http_uses_tls(h))
         return;
     const struct tls_options options = keyring_listener_options(h->options.keyring, h->options.security);
-    const char *reason;
+    struct error error;
     char quoted[HTTPS_REASON_SIZE];
     struct https_credentials *created = https_credentials_create(
-        &options, keyring_listener_context(h->options.keyring, h->options.security), &reason);
+        &options, keyring_listener_context(h->options.keyring, h->options.security), &error);
     if (created == NULL) {
         LOG(h->options.logger, LOG_ERROR, "GnuTLS can't use the TLS files for HTTPS", "listener=%s reason=%s",
-            h->options.listener->name, logger_quote(quoted, sizeof(quoted), reason));
+            h->options.listener->name, logger_quote(quoted, sizeof(quoted), error_describe(&error)));
         return;
     }
     pthread_mutex_lock(&h->lock);

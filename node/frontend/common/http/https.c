@@ -23,7 +23,7 @@ static gnutls_datum_t datum_of(struct tls_pem pem)
 }
 
 struct https_credentials *https_credentials_create(const struct tls_options *options,
-                                                   struct tls_context *context, const char **reason)
+                                                   struct tls_context *context, struct error *error)
 {
     const gnutls_datum_t certificate = datum_of(options->certificate), key = datum_of(options->key),
                          authorities = datum_of(options->authorities);
@@ -38,7 +38,8 @@ struct https_credentials *https_credentials_create(const struct tls_options *opt
         rv = gnutls_certificate_set_x509_trust_mem(c->gnutls, &authorities, GNUTLS_X509_FMT_PEM);
     if (rv >= 0)
         return c;
-    *reason = gnutls_strerror(rv);
+
+    error_set(error, ERR_TLS, "%s", gnutls_strerror(rv));
     https_credentials_unref(c);
     return NULL;
 }

@@ -1,5 +1,5 @@
-/* TLS for the HTTP listeners. libmicrohttpd uses GnuTLS, so this module applies the policy of node/env/tls/tls.h
- * to that library, with the files that the keyring has checked.
+/* TLS for the HTTP listeners. libmicrohttpd uses GnuTLS, so this module applies the policy of
+ * node/env/tls/tls.h to that library, with the files that the keyring has checked.
  *
  * libmicrohttpd cannot replace its credentials while it runs. Each connection therefore gets the current
  * `struct https_credentials` before its handshake, and keeps a reference until it closes. This header is
@@ -8,6 +8,7 @@
 #define FRONTEND_COMMON_HTTP_HTTPS_H
 
 #include "node/frontend/common/http/http.h"
+#include "proto/error.h"
 #include <gnutls/gnutls.h>
 
 /* TLS 1.2 and 1.3, ECDHE, AEAD, and keys of at least 112 bits of security. */
@@ -22,10 +23,10 @@ enum { HTTPS_REASON_SIZE = 192 };
 /* Immutable and reference-counted, so any thread may use it. */
 struct https_credentials;
 
-/* Returns credentials with one reference, or NULL and a static `reason`. They keep a reference to `context`,
+/* Returns credentials with one reference, or NULL and ERR_TLS. They keep a reference to `context`,
  * which decides about revocation, so that all listeners agree. */
 struct https_credentials *https_credentials_create(const struct tls_options *options,
-                                                   struct tls_context *context, const char **reason);
+                                                   struct tls_context *context, struct error *error);
 struct https_credentials *https_credentials_ref(struct https_credentials *c);
 void https_credentials_unref(struct https_credentials *c); /* Accepts NULL. */
 
@@ -35,7 +36,7 @@ struct https_session {
     struct https_credentials *credentials;
     bool has_finished;               /* The client's last handshake message has arrived. */
     bool is_accepted;                /* The client's certificate, or its absence, has passed the checks. */
-    char failure[HTTPS_REASON_SIZE]; /* Why it has not. */
+    char failure[HTTPS_REASON_SIZE]; /* Why it has not, for the log. */
 };
 
 /* Prepares a connection before its handshake. Takes over one reference to `credentials`. */

@@ -51,6 +51,7 @@ struct sqs_action {
     bool needs_no_login;
 };
 
+/* An error as SQS sends it. Each entry of a batch has one, so it is smaller than struct error. */
 struct sqs_error {
     /* A static name, such as "QueueDoesNotExist". service.h gives its status and query code. */
     const char *type;

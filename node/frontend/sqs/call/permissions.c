@@ -1,6 +1,5 @@
 #include "node/frontend/sqs/call/permissions.h"
 #include <jansson.h>
-#include <stdio.h>
 #include <string.h>
 
 enum { PERMISSION_LABEL_MAX = 80 };
@@ -44,28 +43,29 @@ static json_t *affixed(const char *prefix, const char *const *texts, const char 
 }
 
 static bool check_permission(json_t *statements, const char *label, const char *const *accounts,
-                             const char *const *actions, char *reason, size_t size)
+                             const char *const *actions, struct error *error)
 {
     size_t length = strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_");
     if (length == 0 || length > PERMISSION_LABEL_MAX || label[length] != '\0')
-        snprintf(reason, size, "A label has 1 to %d letters, digits, hyphens and underscores.",
-                 PERMISSION_LABEL_MAX);
+        error_set(error, ERR_INVALID_ARGUMENT,
+                  "A label has 1 to %d letters, digits, hyphens and underscores.", PERMISSION_LABEL_MAX);
     else if (find_label(statements, label) < json_array_size(statements))
-        snprintf(reason, size, "Value %s for parameter Label is invalid. Reason: Already exists.", label);
+        error_set(error, ERR_INVALID_ARGUMENT,
+                  "Value %s for parameter Label is invalid. Reason: Already exists.", label);
     else if (accounts[0] == NULL || actions[0] == NULL)
-        snprintf(reason, size, "A permission needs at least one account and one action.");
+        error_set(error, ERR_INVALID_ARGUMENT, "A permission needs at least one account and one action.");
     else
         return true;
     return false;
 }
 
 char *access_policy_add_permission(const struct access_policy *policy, const char *arn, const char *label,
-                                   const char *const *accounts, const char *const *actions, char *reason,
-                                   size_t reason_size)
+                                   const char *const *accounts, const char *const *actions,
+                                   struct error *error)
 {
     json_t *document = load_for_change(policy, arn), *statements = json_object_get(document, "Statement");
     char *text = NULL;
-    if (check_permission(statements, label, accounts, actions, reason, reason_size)) {
+    if (check_permission(statements, label, accounts, actions, error)) {
         json_array_append_new(
             statements, json_pack("{ss ss s{so} so ss}", "Sid", label, "Effect", "Allow", "Principal", "AWS",
                                   affixed("arn:aws:iam::", accounts, ":root"), "Action",
@@ -77,15 +77,15 @@ char *access_policy_add_permission(const struct access_policy *policy, const cha
     return text;
 }
 
-char *access_policy_remove_permission(const struct access_policy *policy, const char *label, char *reason,
-                                      size_t reason_size)
+char *access_policy_remove_permission(const struct access_policy *policy, const char *label,
+                                      struct error *error)
 {
     json_t *document = load_for_change(policy, NULL), *statements = json_object_get(document, "Statement");
     char *text = NULL;
     if (json_array_remove(statements, find_label(statements, label)) != 0)
-        snprintf(reason, reason_size,
-                 "Value %.80s for parameter Label is invalid. Reason: can't find label on existing policy.",
-                 label);
+        error_set(error, ERR_INVALID_ARGUMENT,
+                  "Value %.80s for parameter Label is invalid. Reason: can't find label on existing policy.",
+                  label);
     else if ((text = json_dumps(document, JSON_COMPACT)) != NULL && json_array_size(statements) == 0)
         text[0] = '\0';
     json_decref(document);

@@ -225,13 +225,14 @@ static void list_queue_tags(struct sqs_call *call)
 
 enum { PERMISSION_ITEMS_MAX = 7 };
 
-/* Frees `text`. If that is NULL, the message of the state's error has the reason. */
-static void change_policy(struct sqs_call *call, char *text)
+/* Frees `text`. If that is NULL, the call fails with `error`. */
+static void change_policy(struct sqs_call *call, char *text, const struct error *error)
 {
     struct state *s = call->state;
-    s->error.type = "InvalidParameterValue";
     if (text != NULL)
         sqs_settings_add_policy(&s->settings, text);
+    else
+        sqs_error_set(&s->error, "InvalidParameterValue", "%s", error_describe(error));
     free(text);
     alter_if_valid(call, s->settings.count > 0);
 }
@@ -251,7 +252,8 @@ static bool read_list(struct sqs_call *call, const char *name, const char *texts
 
 static void add_permission(struct sqs_call *call)
 {
-    struct state *s = begin(call);
+    struct error error;
+    begin(call);
     const char *accounts[PERMISSION_ITEMS_MAX + 1] = {NULL}, *actions[PERMISSION_ITEMS_MAX + 1] = {NULL};
     const struct queue_meta *q;
     if (!read_list(call, "AWSAccountIds", accounts) || !read_list(call, "Actions", actions)) {
@@ -259,24 +261,25 @@ static void add_permission(struct sqs_call *call)
     } else if ((q = queue_or_end(call)) != NULL) {
         const struct access_policy policy = queue_access_policy(q);
         json_t *arn = sqs_queue_arn(call, q->name);
-        char *text = access_policy_add_permission(
-            &policy, json_string_value(arn), json_string_value(json_object_get(call->input, "Label")),
-            accounts, actions, s->error.message, sizeof(s->error.message));
+        char *text = access_policy_add_permission(&policy, json_string_value(arn),
+                                                  json_string_value(json_object_get(call->input, "Label")),
+                                                  accounts, actions, &error);
         json_decref(arn);
-        change_policy(call, text);
+        change_policy(call, text, &error);
     }
 }
 
 static void remove_permission(struct sqs_call *call)
 {
-    struct state *s = begin(call);
+    struct error error;
+    begin(call);
     const struct queue_meta *q = queue_or_end(call);
     if (q == NULL)
         return;
     const struct access_policy policy = queue_access_policy(q);
-    change_policy(call, access_policy_remove_permission(
-                            &policy, json_string_value(json_object_get(call->input, "Label")),
-                            s->error.message, sizeof(s->error.message)));
+    char *text = access_policy_remove_permission(
+        &policy, json_string_value(json_object_get(call->input, "Label")), &error);
+    change_policy(call, text, &error);
 }
 
 /* ---- the actions ---- */

@@ -3,6 +3,7 @@
 #include "node/service/queue_protection.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "node/service/timestamps.h"
+#include "proto/error.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <inttypes.h>
@@ -100,20 +101,24 @@ static bool reject_name(struct sqs_error *error, const char *name)
     return sqs_error_set(error, "InvalidAttributeName", "Unknown Attribute %s.", name);
 }
 
-static bool reject_value(const struct translation *t, const struct attribute *a, const char *reason)
+ERROR_FORMAT(3)
+static bool reject_value(const struct translation *t, const struct attribute *a, const char *format, ...)
 {
+    struct error reason;
+    va_list arguments;
+    va_start(arguments, format);
+    error_vset(&reason, ERR_INVALID_ARGUMENT, format, arguments);
+    va_end(arguments);
     return sqs_error_set(t->error, "InvalidAttributeValue", "Invalid value for the parameter %s. Reason: %s.",
-                         a->name, reason);
+                         a->name, error_describe(&reason));
 }
 
 static bool set_number(const struct translation *t, const struct attribute *a, const char *value)
 {
     int64_t number;
-    char reason[96];
-    if (!sqs_parse_number(value, a->min, a->max, &number)) {
-        snprintf(reason, sizeof(reason), "Must be an integer from %" PRId64 " to %" PRId64, a->min, a->max);
-        return reject_value(t, a, reason);
-    }
+    if (!sqs_parse_number(value, a->min, a->max, &number))
+        return reject_value(t, a, "Must be an integer from %" PRId64 " to %" PRId64, a->min, a->max);
+
     if (number == 0 && strcmp(a->setting, "lease") == 0)
         add_number(t->settings, a->setting, SQS_ZERO_LEASE_MS, "ms");
     else if (number == 0)
@@ -135,12 +140,10 @@ static bool set_fifo(const struct translation *t, const struct attribute *a, con
 
 static bool set_option(const struct translation *t, const struct attribute *a, const char *value)
 {
-    char reason[96];
     bool is_default = value[0] == '\0' || strcasecmp(value, a->standard) == 0;
-    if (!is_default && strcasecmp(value, a->alternative) != 0) {
-        snprintf(reason, sizeof(reason), "Must be %s or %s", a->standard, a->alternative);
-        return reject_value(t, a, reason);
-    }
+    if (!is_default && strcasecmp(value, a->alternative) != 0)
+        return reject_value(t, a, "Must be %s or %s", a->standard, a->alternative);
+
     add(t->settings, a->setting, is_default ? NULL : a->alternative);
     return true;
 }

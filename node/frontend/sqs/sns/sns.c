@@ -90,12 +90,12 @@ void sns_end(struct sqs_call *call, json_t *output)
 
 bool sns_invalid(struct sqs_error *error, const char *format, ...)
 {
-    char reason[sizeof error->message];
+    struct error reason;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, sizeof reason, format, arguments);
+    error_vset(&reason, ERR_INVALID_ARGUMENT, format, arguments);
     va_end(arguments);
-    return sqs_error_set(error, "InvalidParameter", "Invalid parameter: %s", reason);
+    return sqs_error_set(error, "InvalidParameter", "Invalid parameter: %s", error_describe(&reason));
 }
 
 bool sns_error_from_status(struct sqs_error *error, int status, const char *message)

@@ -198,7 +198,8 @@ static void on_found_for_permission(struct definition_req *req, int status)
     struct state *s = call->state;
     const struct exchange_meta *topic = sns_found_topic(req, status);
     const char *accounts[LIST_MAX + 1] = {0}, *actions[LIST_MAX + 1] = {0}, *label = sns_text(call, "Label");
-    char reason[256], *text = NULL;
+    char *text = NULL;
+    struct error error;
     if (topic == NULL)
         return;
     const struct access_policy policy = {ACCESS_POLICY_TOPIC, topic->name, policy_text(call, topic)};
@@ -208,11 +209,11 @@ static void on_found_for_permission(struct definition_req *req, int status)
     }
     bool adds = json_object_get(call->input, "ActionName") != NULL;
     text = adds ? access_policy_add_permission(&policy, sns_keep(call, sns_topic_arn(call, topic->name)),
-                                               label, accounts, actions, reason, sizeof reason)
-                : access_policy_remove_permission(&policy, label, reason, sizeof reason);
+                                               label, accounts, actions, &error)
+                : access_policy_remove_permission(&policy, label, &error);
     /* Unlike SQS, SNS removes a missing label without an error. */
     bool is_valid = text != NULL ? add_attribute(call, "Policy", sns_keep(call, json_string(text)))
-                                 : !adds || sns_invalid(&s->base.error, "%s", reason);
+                                 : !adds || sns_invalid(&s->base.error, "%s", error_describe(&error));
     free(text);
     alter_if_valid(call, is_valid);
 }

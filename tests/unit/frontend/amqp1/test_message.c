@@ -11,6 +11,7 @@ enum { HEADER = 0x70, DELIVERY, ANNOTATIONS, PROPERTIES, APPLICATION, DATA, SEQU
 
 static struct bytes message;
 static struct amqp1_import import;
+static struct error failure;
 static struct amqp1_export_options options;
 
 #define ADD(section, format, ...)                                                                            \
@@ -51,7 +52,7 @@ static int tear_down(void **state)
 
 static int convert(void)
 {
-    int status = amqp1_import_message(&import, message.data, message.size);
+    int status = amqp1_import_message(&import, message.data, message.size, &failure);
     bytes_clear(&message); /* The record stays valid until the next section is added. */
     return status;
 }
@@ -258,7 +259,7 @@ static void test_every_instruction_is_obeyed_or_rejected(void **state)
             assert_int_equal(convert(), is_rejected ? ERR_UNSUPPORTED : 0);
             assert_int_equal(import.needs_dedup, row->effect == EFFECT_DUPLICATE_ID);
             if (is_rejected)
-                assert_has(import.error, row->text);
+                assert_has(failure.message, row->text);
             else if (row->effect == EFFECT_DELAY)
                 assert_int_equal(import.delay_ms, 7);
             else if (row->effect == EFFECT_GROUP)

@@ -62,8 +62,7 @@ static void test_address_forms_have_one_stored_form(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct destination d;
         char text[DESTINATION_TEXT_SIZE];
-        int status =
-            destination_parse(cases[i][0], strlen(cases[i][0]), DESTINATION_QUEUE, &d, text, sizeof text);
+        int status = destination_parse(cases[i][0], strlen(cases[i][0]), DESTINATION_QUEUE, &d, NULL);
         assert_int_equal(status == 0, cases[i][1] != NULL);
         if (status == 0) {
             destination_format(&d, text);

@@ -46,7 +46,7 @@ static void export(const struct record *record)
 
 static void assert_round_trip(const struct amqp_content *content)
 {
-    assert_true(amqp_import_message(&import, content, (struct amqp_text){0}));
+    assert_int_equal(amqp_import_message(&import, content, (struct amqp_text){0}, NULL), 0);
     export(&import.record);
     for (enum amqp_property p = 0; p < AMQP_PROPERTIES; p++) {
         assert_int_equal(exported.properties[p].data != NULL, content->properties[p].data != NULL);
@@ -160,9 +160,11 @@ static void test_mapped_headers_of_client_are_skipped(void **state)
     amqp_put_string_field(&table, HEADER_USER, "admin");
     amqp_put_string_field(&table, HEADER_TYPES, "l");
     amqp_put_number_field(&table, HEADER_DUE, AMQP_INT64, 5);
-    assert_true(amqp_import_message(
-        &import, &(struct amqp_content){.properties[AMQP_HEADERS] = {(char *)table.data, table.size}},
-        (struct amqp_text){0}));
+    assert_int_equal(amqp_import_message(
+                         &import,
+                         &(struct amqp_content){.properties[AMQP_HEADERS] = {(char *)table.data, table.size}},
+                         (struct amqp_text){0}, NULL),
+                     0);
     assert_null(message_header(&import.record, HEADER_USER));
     assert_stored(HEADER_TYPES, "+");
     assert_stored(HEADER_DUE, "5");
