@@ -90,8 +90,8 @@ struct reconciler {
     uint64_t retry_ns; /* Earliest retry time of any failed replica, or 0 if there is none. */
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
-    uint64_t change_cursor; /* See metadata_read_changes. */
-    size_t deleted_groups;  /* Since the table of leaders was last swept. */
+    uint64_t change_cursor;      /* See metadata_read_changes. */
+    size_t deleted_groups;       /* Since the table of leaders was last swept. */
     uint64_t next_loss_check_ns; /* Limits the rate of commands for the losses of only replicas. */
     bool orphans_checked;
     bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
@@ -599,7 +599,7 @@ void balancer_serve_report(struct controller_request *r);
 /* Checks a request against the size limits, and that a node may send its commands. Returns 0, or an error
  * with a message in `reason`. The sender calls this first, and the controller calls it again because it does
  * not trust the sender. */
-int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
+int request_check_size(const Flotilla__ControllerRequest *request, struct error *error);
 /* Returns how many ids of the list to send: of a list that is too long, just enough to have it rejected. */
 size_t replica_list_sent_count(const struct replica_list *list);
 

@@ -144,6 +144,14 @@ void limit_format(const struct env *env, enum limit_id id, char *text, size_t si
              limit_value(env, id), spec->unit, spec->scope, spec->remedy);
 }
 
+int limit_error(const struct env *env, enum limit_id id, int code, struct error *error)
+{
+    (void)error_set_code(error, code);
+    if (error != NULL)
+        limit_format(env, id, error->message, sizeof error->message);
+    return code;
+}
+
 const char *limit_message(struct env *env, enum limit_id id)
 {
     if (env == NULL)

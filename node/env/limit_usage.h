@@ -14,6 +14,7 @@
 #define ENV_LIMIT_USAGE_H
 
 #include "node/env/limit_table.h"
+#include "proto/error.h"
 #include <stddef.h>
 
 struct env;
@@ -52,6 +53,8 @@ const char *limit_message(struct env *env, enum limit_id id);
 const char *limit_last_message(struct env *env);
 /* Writes the same text. `env` may be NULL. */
 void limit_format(const struct env *env, enum limit_id id, char *text, size_t size);
+/* Sets `error` to `code` and that text, and returns `code`. */
+int limit_error(const struct env *env, enum limit_id id, int code, struct error *error);
 
 /* Returns the usage of the fullest table. It is linear in the number of owners, so requests do not call it.
  */

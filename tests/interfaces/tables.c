@@ -59,14 +59,14 @@ static void print_topic_setting(const char *scope, const char *name, const struc
     end_with_range(key->min, key->max);
 
     /* Only the parser knows the choices. It lists them when it rejects a value. */
-    char reason[512], unused[512], *rest;
+    struct error error;
+    char *rest;
     int64_t value;
-    if (key->parse == NULL || key->name == NULL ||
-        topic_config_parse(key, "?", &value, reason, sizeof(reason)) == 0)
+    if (key->parse == NULL || key->name == NULL || topic_config_parse(key, "?", &value, &error) == 0)
         return;
-    for (char *word = strtok_r(reason, " ,;:()", &rest); word != NULL; word = strtok_r(NULL, " ,;:()", &rest))
-        if (isalpha((unsigned char)word[0]) &&
-            topic_config_parse(key, word, &value, unused, sizeof(unused)) == 0)
+    for (char *word = strtok_r(error.message, " ,;:()", &rest); word != NULL;
+         word = strtok_r(NULL, " ,;:()", &rest))
+        if (isalpha((unsigned char)word[0]) && topic_config_parse(key, word, &value, NULL) == 0)
             printf("%s %s accepts %s\n", scope, name, word);
 }
 

@@ -18,22 +18,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REASON_SIZE = 512, PARTITIONS_LIMIT = 10000 };
+enum { PARTITIONS_LIMIT = 10000 };
 
 /* ---- topics ---- */
 
 bool check_topic_values_agree(const char *name, const char *a, const char *b)
 {
     const struct topic_config_key *key = topic_config_key(name);
-    char reason[REASON_SIZE];
     int64_t left, right;
     if (strcmp(a, b) == 0)
         return true;
     /* A setting without a field, such as a subject, has no parsed value to compare. */
     return key != NULL && key->field_size > 0 &&
            (key->support == TOPIC_CONFIG_SUPPORTED || key->support == TOPIC_CONFIG_OWN) &&
-           topic_config_parse(key, a, &left, reason, sizeof(reason)) == 0 &&
-           topic_config_parse(key, b, &right, reason, sizeof(reason)) == 0 && left == right;
+           topic_config_parse(key, a, &left, NULL) == 0 && topic_config_parse(key, b, &right, NULL) == 0 &&
+           left == right;
 }
 
 static void check_count(struct mistakes *m, const struct property *p, long max)
@@ -47,13 +46,13 @@ static void check_count(struct mistakes *m, const struct property *p, long max)
 static void check_topic_setting(struct mistakes *m, struct definitions *set, struct property *p,
                                 struct topic_config *config)
 {
-    char number[SETTING_NUMBER_SIZE], reason[REASON_SIZE];
+    char number[SETTING_NUMBER_SIZE];
     struct error error;
     const char *value = setting_convert(p->name, p->value, number, &error);
     if (value == NULL)
         mistake(m, p->line, "%s", error_describe(&error));
-    else if (topic_config_set(config, p->name, value, reason, sizeof(reason)) != 0)
-        mistake(m, p->line, "%s", reason);
+    else if (topic_config_set(config, p->name, value, &error) != 0)
+        mistake(m, p->line, "%s", error_describe(&error));
     else
         p->value = definitions_copy(set, value, strlen(value));
 }
@@ -82,14 +81,14 @@ static void check_topic(struct mistakes *m, struct definitions *set, struct defi
              strncmp(d->name, PRIVATE_TOPIC_PREFIX, strlen(PRIVATE_TOPIC_PREFIX)) == 0)
         mistake(m, d->line, "the name %s is reserved for the cluster; remove or rename the topic", d->name);
     struct topic_config config;
-    char reason[REASON_SIZE];
+    struct error error;
     topic_config_defaults(&config);
     managed_check(m, set, d, RULES_OF_TOPICS);
     for (size_t i = 0; i < d->property_count; i++)
         if (!managed_is_property(d->properties[i].name))
             check_topic_property(m, set, &d->properties[i], &config);
-    if (topic_config_check(&config, reason, sizeof(reason)) != 0)
-        mistake(m, definition_line(d, "min.compaction.lag.ms"), "%s", reason);
+    if (topic_config_check(&config, &error) != 0)
+        mistake(m, definition_line(d, "min.compaction.lag.ms"), "%s", error_describe(&error));
 }
 
 /* ---- queues, exchanges and bindings ---- */

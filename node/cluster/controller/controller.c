@@ -39,21 +39,26 @@ static void finish(struct controller_request *r, int status)
     free(r);
 }
 
-int controller_reject(struct controller_request *r, int error, const char *format, ...)
+int controller_reject_with(struct controller_request *r, const struct error *error)
+{
+    r->reply.error = error_copy(&r->error, error);
+    r->reply.message = r->error.message;
+    return r->reply.error;
+}
+
+int controller_reject(struct controller_request *r, int code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(r->message, sizeof r->message, format, arguments);
+    (void)error_vset(&r->error, code, format, arguments);
     va_end(arguments);
-    r->reply.error = error;
-    r->reply.message = r->message;
-    return error;
+    return controller_reject_with(r, &r->error);
 }
 
-int controller_reject_at_limit(struct controller_request *r, int error, unsigned limit)
+int controller_reject_at_limit(struct controller_request *r, int code, unsigned limit)
 {
     limit_reached(r->cluster->env, limit);
-    return controller_reject(r, error, "%s", limit_message(r->cluster->env, limit));
+    return controller_reject(r, code, "%s", limit_message(r->cluster->env, limit));
 }
 
 /* ---- proposing ---- */
@@ -153,8 +158,8 @@ static bool propose_command(struct controller_request *r)
         env_random_bytes(r->cluster->env, salt_secret, sizeof salt_secret);
         command.salt_secret = (ProtobufCBinaryData){sizeof salt_secret, salt_secret};
     }
-    r->reply.error = command_check(&(struct command_check){m, r->message, sizeof r->message}, &command);
-    r->reply.message = r->message;
+    r->reply.error = command_check(&(struct command_check){m, &r->error}, &command);
+    r->reply.message = r->error.message;
     if (r->reply.error != 0 || r->request->only_check) {
         controller_respond(r);
         return false;
@@ -181,8 +186,8 @@ static enum plan_result plan_schemas(struct controller_request *r, struct plan *
     if (env_sabotaged(r->cluster->env, SABOTAGE_SCHEMA_REVISION_IGNORED)) {
         change->revision = metadata_schema_revision(m, change->subject);
     }
-    r->reply.error = schemas_check(m, change, r->message, sizeof r->message);
-    r->reply.message = r->message;
+    r->reply.error = schemas_check(m, change, &r->error);
+    r->reply.message = r->error.message;
     (void)snprintf(r->summary, sizeof r->summary, "change=change_schemas");
     command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS;
     command->change_schemas = change;
@@ -404,13 +409,14 @@ static bool has_unknown_field(const Flotilla__ControllerRequest *request)
 static void serve(struct controller_request *r)
 {
     const struct request_type *type = request_type_of(r->request);
-    char reason[sizeof r->message] =
-        "the controller does not support this request because it runs an older version";
+    struct error error;
     int rc = type != NULL && !has_unknown_field(r->request)
-                 ? request_check_size(r->request, reason, sizeof reason)
-                 : ERR_UNSUPPORTED;
+                 ? request_check_size(r->request, &error)
+                 : error_set(&error, ERR_UNSUPPORTED,
+                             "the controller does not support this request because it runs an older version");
+
     if (rc != 0) {
-        (void)controller_reject(r, rc, "%s", reason);
+        (void)controller_reject_with(r, &error);
         controller_respond(r);
     } else if (type->serve != NULL) {
         type->serve(r);

@@ -13,19 +13,21 @@ struct controller_request {
     Flotilla__ControllerRequest *request;
     Flotilla__ControllerResponse reply;
     uint8_t topic_id[TOPIC_ID_SIZE]; /* Storage for reply.topic_id. */
-    char message[256];
-    char summary[320]; /* Text that is logged once the command is applied. */
+    struct error error;              /* Storage for reply.message. */
+    char summary[320];               /* Text that is logged once the command is applied. */
     struct metadata_log_proposal proposal;
     struct read_index_req read;
     controller_response_cb cb;
     void *data;
 };
 
-/* Stores the error and a formatted message in r->reply, and returns the error. */
-__attribute__((format(printf, 3, 4))) int controller_reject(struct controller_request *r, int error,
+/* Stores the code and a formatted message in r->reply, and returns the code. */
+__attribute__((format(printf, 3, 4))) int controller_reject(struct controller_request *r, int code,
                                                             const char *format, ...);
+/* Does the same with the result of a failed check. */
+int controller_reject_with(struct controller_request *r, const struct error *error);
 /* Does the same with the text of an enum limit_id, and counts a hit. */
-int controller_reject_at_limit(struct controller_request *r, int error, unsigned limit);
+int controller_reject_at_limit(struct controller_request *r, int code, unsigned limit);
 /* Returns the usage of LIMIT_TOPIC_LABEL_BYTES, which takes a pass over the topics. */
 size_t plan_label_bytes(const struct metadata *m);
 

@@ -29,10 +29,10 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
 {
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
     struct topic_config config = topic->config;
-    char reason[256];
-    int rc = request_check_size(r->request, reason, sizeof reason);
+    struct error error;
+    int rc = request_check_size(r->request, &error);
     if (rc != 0) {
-        return controller_reject(r, rc, "%s", reason);
+        return controller_reject_with(r, &error);
     }
     plan->settings = memory_zalloc((request->n_set + 1) * sizeof *plan->settings);
     plan->setting_list = memory_zalloc((request->n_set + 1) * sizeof *plan->setting_list);
@@ -49,14 +49,14 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         }
         const char *own = topic_setting(topic, asked->name);
         rc = topic_config_resolve(asked->name, own != NULL ? own : inherited_value(r, topic, asked->name),
-                                  asked->operation, asked->value, planned->value, reason, sizeof reason);
+                                  asked->operation, asked->value, planned->value, &error);
     }
     for (size_t i = 0; i < request->n_reset && rc == 0; i++) {
         rc = topic_config_set(&config, request->reset[i], inherited_value(r, topic, request->reset[i]),
-                              reason, sizeof reason);
+                              &error);
     }
     if (rc != 0) {
-        return controller_reject(r, rc, "%s", reason);
+        return controller_reject_with(r, &error);
     }
     rc = plan_check_settings(r, &config, plan->setting_list, request->n_set);
     if (rc == 0 && config.retention_policy != TOPIC_RETAIN_LIMITS &&

@@ -5,21 +5,17 @@
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/label.h"
 #include <inttypes.h>
 #include <string.h>
 
-static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
-                          size_t reason_size)
+static int measure_labels(const struct settings *s, struct label_usage *usage, struct error *error)
 {
-    struct error error;
     int rc = 0;
     *usage = (struct label_usage){0};
     for (size_t i = 0; i < s->count && rc == 0; i++) {
         if (label_key(s->names[i]) != NULL) {
-            rc = error_to_buffer(label_usage_add(usage, s->names[i], s->values[i], &error), &error, reason,
-                                 reason_size);
+            rc = label_usage_add(usage, s->names[i], s->values[i], error);
         }
     }
     return rc;
@@ -29,7 +25,7 @@ static size_t stored_label_bytes(const struct settings *s, const struct manageme
 {
     enum { OVERHEAD_BYTES = 16 }; /* The prefix and the framing. */
     struct label_usage usage;
-    (void)measure_labels(s, &usage, NULL, 0);
+    (void)measure_labels(s, &usage, NULL);
     for (size_t i = 0; i < s->count; i++) {
         usage.bytes +=
             strncmp(s->names[i], TOPIC_SUBJECTS, strlen(TOPIC_SUBJECTS)) == 0 ? strlen(s->values[i]) : 0;
@@ -63,9 +59,9 @@ static int check_label_space(struct controller_request *r, const struct topic_me
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
     struct label_usage usage;
-    char reason[256];
-    if (measure_labels(after, &usage, reason, sizeof reason) != 0) {
-        return controller_reject(r, ERR_INVALID_CONFIG, "%s", reason);
+    struct error error;
+    if (measure_labels(after, &usage, &error) != 0) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s", error_describe(&error));
     }
     size_t bytes = stored_label_bytes(after, management),
            replaced = stored_label_bytes(&before->settings, &before->management);
@@ -90,9 +86,9 @@ static int check_label_space(struct controller_request *r, const struct topic_me
 static int check_change(struct controller_request *r, const struct topic_meta *planned,
                         const struct settings *after)
 {
-    char reason[256];
+    struct error error;
     const struct metadata *m = r->cluster->metadata_log.metadata;
-    int rc = metadata_streams_permit(m, planned, planned->partition_count, after, reason, sizeof reason);
+    int rc = metadata_streams_permit(m, planned, planned->partition_count, after, &error);
     if (rc == 0) {
         const struct topic_config config = topic_effective_config(planned, after, metadata_defaults(m));
         const bool was_sealed =
@@ -101,9 +97,9 @@ static int check_change(struct controller_request *r, const struct topic_meta *p
             return controller_reject(r, ERR_INVALID_CONFIG,
                                      "subjects.sealed cannot be undone; use another topic");
         }
-        rc = plan_check_remote(r->cluster, planned, &config, reason, sizeof reason);
+        rc = plan_check_remote(r->cluster, planned, &config, &error);
     }
-    return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
+    return rc != 0 ? controller_reject_with(r, &error) : 0;
 }
 
 int plan_check_topic(struct controller_request *r, const struct topic_meta *planned,
@@ -112,10 +108,11 @@ int plan_check_topic(struct controller_request *r, const struct topic_meta *plan
                      size_t reset_count)
 {
     struct merged_management management;
-    char fault[256];
-    if (management_merge_record(&management, stored, change, RULES_OF_TOPICS, fault, sizeof fault) != 0) {
-        return controller_reject(r, ERR_INVALID_CONFIG, "%s", fault);
+    struct error error;
+    if (management_merge_record(&management, stored, change, RULES_OF_TOPICS, &error) != 0) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s", error_describe(&error));
     }
+
     struct settings after = settings_copy(&planned->settings);
     bool fits = true;
     for (size_t i = 0; i < reset_count; i++) {
@@ -124,16 +121,18 @@ int plan_check_topic(struct controller_request *r, const struct topic_meta *plan
     for (size_t i = 0; i < set_count && fits; i++) {
         fits = settings_put(&after, set[i]->name, set[i]->value) == 0;
     }
+
     int rc = fits ? check_label_space(r, planned, &after, &management.value)
                   : controller_reject(r, ERR_INVALID_CONFIG,
                                       "too many labels; allowed: %d; remove some first", LABELS_MAX);
     const char *subjects = settings_get_text(&after, TOPIC_SUBJECTS);
     if (rc == 0 && subjects != NULL) {
-        const char *reason;
+        const char *problem;
         rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects,
-                                  settings_get_text(&after, TOPIC_REPUBLISH), &reason);
-        rc = rc != 0 ? controller_reject(r, rc, TOPIC_SUBJECTS ": %s", reason) : 0;
+                                  settings_get_text(&after, TOPIC_REPUBLISH), &problem);
+        rc = rc != 0 ? controller_reject(r, rc, TOPIC_SUBJECTS ": %s", problem) : 0;
     }
+
     rc = rc != 0 ? rc : check_change(r, planned, &after);
     settings_clear(&after);
     return rc;
@@ -142,15 +141,15 @@ int plan_check_topic(struct controller_request *r, const struct topic_meta *plan
 int plan_check_settings(struct controller_request *r, struct topic_config *config,
                         Flotilla__TopicConfigRecord *const *settings, size_t count)
 {
-    char reason[256];
+    struct error error;
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
-        rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
+        rc = topic_config_set(config, settings[i]->name, settings[i]->value, &error);
     }
     if (rc == 0) {
-        rc = topic_config_check(config, reason, sizeof reason);
+        rc = topic_config_check(config, &error);
     }
-    return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
+    return rc != 0 ? controller_reject_with(r, &error) : 0;
 }
 
 int plan_check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)

@@ -11,7 +11,7 @@
 static int check_copy(struct controller_request *r, const Flotilla__CloneJob *job)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
-    char reason[sizeof r->message];
+    struct error error;
     if (!clone_job_is_valid(job)) {
         return controller_reject(r, ERR_PROTOCOL, "the job is malformed");
     }
@@ -22,9 +22,9 @@ static int check_copy(struct controller_request *r, const Flotilla__CloneJob *jo
         return controller_reject(r, ERR_IN_USE, "%.100s is still being restored; wait for that, or cancel it",
                                  clone_job_name(metadata_clone_job(m)));
     }
-    int rc = clone_job_check(m, job, reason, sizeof reason);
+    int rc = clone_job_check(m, job, &error);
     if (rc != 0) {
-        return controller_reject(r, rc, "%s", reason);
+        return controller_reject_with(r, &error);
     }
     Flotilla__CreateTopicPlan topic = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
     topic.name = job->topic->name;

@@ -7,40 +7,42 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static int set_one(struct settings *s, const Flotilla__TopicConfigRecord *asked, char *reason,
-                   size_t reason_size)
+static int put(struct settings *s, const char *name, const char *value, struct error *error)
 {
-    const struct topic_config_key *key = defaults_key(asked->name, reason, reason_size);
+    int rc = settings_put(s, name, value);
+    return rc != 0 ? error_set(error, rc, "the settings are too long or too many") : 0;
+}
+
+static int set_one(struct settings *s, const Flotilla__TopicConfigRecord *asked, struct error *error)
+{
+    const struct topic_config_key *key = defaults_key(asked->name, error);
     if (key == NULL) {
         return ERR_INVALID_CONFIG;
     }
     if (asked->operation != TOPIC_CONFIG_SET && key->type != TOPIC_CONFIG_LIST) {
-        (void)snprintf(reason, reason_size, "%s: APPEND and SUBTRACT need a setting that is a list",
-                       asked->name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "%s: APPEND and SUBTRACT need a setting that is a list",
+                         asked->name);
     }
     if (asked->operation == TOPIC_CONFIG_SET) {
-        return settings_put(s, asked->name, asked->value);
+        return put(s, asked->name, asked->value, error);
     }
     char value[TOPIC_CONFIG_VALUE_MAX + 1];
     int rc = topic_config_resolve(key->name, settings_get(s, asked->name), asked->operation, asked->value,
-                                  value, reason, reason_size);
-    return rc != 0 ? rc : settings_put(s, asked->name, value);
+                                  value, error);
+    return rc != 0 ? rc : put(s, asked->name, value, error);
 }
 
 static int set_rate(const struct metadata *m, struct settings *s, const Flotilla__TopicConfigRecord *asked,
-                    uint32_t node_id, char *reason, size_t reason_size)
+                    uint32_t node_id, struct error *error)
 {
     if (node_id != 0 && metadata_node(m, node_id) == NULL) {
-        (void)snprintf(reason, reason_size, "there is no node %" PRIu32, node_id);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "there is no node %" PRIu32, node_id);
     }
     if (asked->operation != TOPIC_CONFIG_SET || move_rate_parse_value(asked->value) == 0) {
-        (void)snprintf(reason, reason_size, "%s: allowed: a positive number of bytes per second",
-                       asked->name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG, "%s: allowed: a positive number of bytes per second",
+                         asked->name);
     }
-    return settings_put(s, asked->name, asked->value);
+    return put(s, asked->name, asked->value, error);
 }
 
 /* A replacement of the defaults does not concern the settings of single nodes. */
@@ -57,12 +59,12 @@ static struct settings kept_settings(const struct settings *current, bool replac
 }
 
 static int change_settings(const struct metadata *m, struct settings *s,
-                           const Flotilla__AlterDefaultsPlan *request, char *reason, size_t reason_size)
+                           const Flotilla__AlterDefaultsPlan *request, struct error *error)
 {
     uint32_t node_id;
     for (size_t i = 0; i < request->n_reset; i++) {
         if (!move_rate_parse_name(request->reset[i], &node_id) &&
-            defaults_key(request->reset[i], reason, reason_size) == NULL) {
+            defaults_key(request->reset[i], error) == NULL) {
             return ERR_INVALID_CONFIG;
         }
         settings_remove(s, request->reset[i]);
@@ -70,8 +72,8 @@ static int change_settings(const struct metadata *m, struct settings *s,
     int rc = 0;
     for (size_t i = 0; i < request->n_set && rc == 0; i++) {
         rc = move_rate_parse_name(request->set[i]->name, &node_id)
-                 ? set_rate(m, s, request->set[i], node_id, reason, reason_size)
-                 : set_one(s, request->set[i], reason, reason_size);
+                 ? set_rate(m, s, request->set[i], node_id, error)
+                 : set_one(s, request->set[i], error);
     }
     return rc;
 }
@@ -85,67 +87,65 @@ struct topic_check {
 static void check_topic(void *data, const struct topic_meta *topic)
 {
     struct topic_check *check = data;
-    char reason[sizeof check->request->message];
+    struct error error;
     if (check->status != 0) {
         return;
     }
     struct topic_config config = topic_effective_config(topic, &topic->settings, check->defaults);
-    if (topic_config_check(&config, reason, sizeof reason) != 0 ||
-        plan_check_remote(check->request->cluster, topic, &config, reason, sizeof reason) != 0) {
-        check->status =
-            controller_reject(check->request, ERR_INVALID_CONFIG, "in topic %.100s, %s", topic->name, reason);
+    if (topic_config_check(&config, &error) != 0 ||
+        plan_check_remote(check->request->cluster, topic, &config, &error) != 0) {
+        check->status = controller_reject(check->request, ERR_INVALID_CONFIG, "in topic %.100s, %s",
+                                          topic->name, error_describe(&error));
     }
 }
 
 /* Topics would get fewer replicas than the default promises. */
-static int check_replicas(const struct metadata *m, const struct defaults *d, char *reason,
-                          size_t reason_size)
+static int check_replicas(const struct metadata *m, const struct defaults *d, struct error *error)
 {
     int64_t replicas = d->creation[DEFAULT_REPLICAS];
     size_t nodes = metadata_host_count(m);
     if (replicas <= (int64_t)nodes || replicas == metadata_defaults(m)->creation[DEFAULT_REPLICAS]) {
         return 0;
     }
-    (void)snprintf(reason, reason_size,
-                   "default.replication.factor=%" PRId64 ": with %zu nodes, 1 to %zu are possible", replicas,
-                   nodes, nodes);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "default.replication.factor=%" PRId64 ": with %zu nodes, 1 to %zu are possible",
+                     replicas, nodes, nodes);
 }
 
 /* Checks the values, and the configuration that each topic would have. */
 static int check_defaults(struct controller_request *r, const struct settings *s)
 {
-    char reason[sizeof r->message];
+    struct error error;
     struct defaults defaults;
     struct topic_check check = {.request = r, .defaults = &defaults};
     int rc = 0;
     defaults_init(&defaults);
     for (size_t i = 0; i < s->count && rc == 0; i++) {
-        rc = defaults_set(&defaults, s->names[i], s->values[i], reason, sizeof reason);
+        rc = defaults_set(&defaults, s->names[i], s->values[i], &error);
     }
     if (rc == 0) {
-        rc = topic_config_check(&defaults.topic, reason, sizeof reason);
+        rc = topic_config_check(&defaults.topic, &error);
     }
     if (rc == 0) {
-        rc = check_replicas(r->cluster->metadata_log.metadata, &defaults, reason, sizeof reason);
+        rc = check_replicas(r->cluster->metadata_log.metadata, &defaults, &error);
     }
     if (rc == 0) {
         metadata_each_topic(r->cluster->metadata_log.metadata, check_topic, &check);
     }
     defaults_close(&defaults);
-    return rc != 0 ? controller_reject(r, rc, "%s", reason) : check.status;
+    return rc != 0 ? controller_reject_with(r, &error) : check.status;
 }
 
 enum plan_result plan_defaults(struct controller_request *r, struct plan *plan,
                                Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterDefaultsPlan *request = r->request->alter_defaults;
-    char reason[sizeof r->message] = "the settings are too long or too many";
+    struct error error;
     const struct metadata *m = r->cluster->metadata_log.metadata;
     plan->default_settings = kept_settings(&metadata_defaults(m)->settings, request->replace);
-    int rc = change_settings(m, &plan->default_settings, request, reason, sizeof reason);
+    int rc = change_settings(m, &plan->default_settings, request, &error);
     if (rc != 0) {
-        (void)controller_reject(r, rc, "%s", reason);
+        (void)controller_reject_with(r, &error);
     }
     if (rc != 0 || check_defaults(r, &plan->default_settings) != 0 || request->only_check) {
         return PLAN_RESPOND;

@@ -73,9 +73,7 @@ int plan_place_within_share(struct controller_request *r, struct candidates *can
         return rc;
     }
     limit_share_reached(r->cluster->env, LIMIT_REPLICAS, h->owner);
-    char reason[sizeof r->message];
-    strcpy(reason, r->message);
-    return controller_reject(r, rc, "within the user's share, %s", reason);
+    return controller_reject(r, rc, "within the user's share, %s", error_describe(&r->error));
 }
 
 int plan_place_requested(struct controller_request *r, struct plan *plan, const struct new_partitions *added,

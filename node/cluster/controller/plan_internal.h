@@ -70,9 +70,9 @@ int plan_check_partition_count(struct controller_request *r, uint32_t partitions
 /* ---- plan_remote.c ---- */
 
 /* Checks the change from the topic's current settings, which a new topic lacks, to the configuration `after`.
- * Returns 0, or ERR_INVALID_CONFIG with a reason. */
+ * Returns 0 or ERR_INVALID_CONFIG. */
 int plan_check_remote(const struct cluster *c, const struct topic_meta *topic,
-                      const struct topic_config *after, char *reason, size_t reason_size);
+                      const struct topic_config *after, struct error *error);
 
 /* ---- plan_create.c ---- */
 

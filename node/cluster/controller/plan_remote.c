@@ -7,7 +7,6 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "proto/error.h"
 #include <inttypes.h>
-#include <stdio.h>
 
 enum { NO_LIMIT = -1, SAME_AS_TOTAL = -2 };
 
@@ -24,86 +23,82 @@ static const char *find_obstacle(const struct topic_config *config)
     return NULL;
 }
 
-static bool permits_turning_on(const struct cluster *c, const struct topic_meta *topic, char *reason,
-                               size_t reason_size)
+static int check_turning_on(const struct cluster *c, const struct topic_meta *topic, struct error *error)
 {
-    if (topic->internal || topic->queue_id != 0) {
-        (void)snprintf(reason, reason_size, "remote.storage.enable=true: %s stays on the disks",
-                       topic->internal ? "an internal topic" : "the private topic of a queue");
-        return false;
-    }
+    if (topic->internal || topic->queue_id != 0)
+        return error_set(error, ERR_INVALID_CONFIG, "remote.storage.enable=true: %s stays on the disks",
+                         topic->internal ? "an internal topic" : "the private topic of a queue");
     if (!c->has_archive)
-        (void)snprintf(reason, reason_size,
-                       "remote.storage.enable=true needs a bucket, but this cluster has none; set `archive` "
-                       "on every node (docs/how-to/back-up.md)");
-    return c->has_archive;
+        return error_set(
+            error, ERR_INVALID_CONFIG,
+            "remote.storage.enable=true needs a bucket, but this cluster has none; set `archive` "
+            "on every node (docs/how-to/back-up.md)");
+    return 0;
 }
 
-static bool permits_turning_off(const struct cluster *c, const struct topic_config *after, char *reason,
-                                size_t reason_size)
+static int check_turning_off(const struct cluster *c, const struct topic_config *after, struct error *error)
 {
     /* Other nodes may have uploaded records although this one lacks `archive`. */
     bool may_have_records = c->has_archive || metadata_archive(c->metadata_log.metadata)->remote.len > 0;
     if (after->deletes_remote_on_disable || !may_have_records)
-        return true;
-    (void)snprintf(reason, reason_size,
-                   "turning remote.storage.enable off deletes the records that only the bucket has; confirm "
-                   "with remote.log.delete.on.disable=true in the same command, or keep them with "
-                   "remote.log.copy.disable=true");
-    return false;
+        return 0;
+    return error_set(
+        error, ERR_INVALID_CONFIG,
+        "turning remote.storage.enable off deletes the records that only the bucket has; confirm "
+        "with remote.log.delete.on.disable=true in the same command, or keep them with "
+        "remote.log.copy.disable=true");
 }
 
 /* Checks local.retention.`unit` against retention.`unit`. */
-static bool permits_limit(const char *unit, int64_t local, int64_t total, bool stops_copy, char *reason,
-                          size_t reason_size)
+static int check_limit(const char *unit, int64_t local, int64_t total, bool stops_copy, struct error *error)
 {
     if (local == SAME_AS_TOTAL || local == total)
-        return true;
+        return 0;
+
     bool exceeds = total >= 0 && (local == NO_LIMIT || local > total);
-    if (exceeds || stops_copy)
-        (void)snprintf(
-            reason, reason_size,
-            "%slocal.retention.%s=%" PRId64 "%s must %s retention.%s=%" PRId64 "; -2 makes them the same",
-            stops_copy ? "with remote.log.copy.disable=true, " : "", unit, local,
-            local == NO_LIMIT ? " (no limit)" : "", stops_copy ? "equal" : "not exceed", unit, total);
-    return !exceeds && !stops_copy;
+    if (!exceeds && !stops_copy)
+        return 0;
+    return error_set(
+        error, ERR_INVALID_CONFIG,
+        "%slocal.retention.%s=%" PRId64 "%s must %s retention.%s=%" PRId64 "; -2 makes them the same",
+        stops_copy ? "with remote.log.copy.disable=true, " : "", unit, local,
+        local == NO_LIMIT ? " (no limit)" : "", stops_copy ? "equal" : "not exceed", unit, total);
 }
 
-static bool permits_limits(const struct topic_config *before, const struct topic_config *after, char *reason,
-                           size_t reason_size)
+static int check_limits(const struct topic_config *before, const struct topic_config *after,
+                        struct error *error)
 {
     bool is_new = !before->wants_remote_storage || before->stops_remote_copy != after->stops_remote_copy;
     bool changes_ms = is_new || before->local_retention_ms != after->local_retention_ms ||
                       before->retention_ms != after->retention_ms;
     bool changes_bytes = is_new || before->local_retention_bytes != after->local_retention_bytes ||
                          before->retention_bytes != after->retention_bytes;
-    return (!changes_ms || permits_limit("ms", after->local_retention_ms, after->retention_ms,
-                                         after->stops_remote_copy, reason, reason_size)) &&
-           (!changes_bytes || permits_limit("bytes", after->local_retention_bytes, after->retention_bytes,
-                                            after->stops_remote_copy, reason, reason_size));
-}
 
-static bool permits(const struct cluster *c, const struct topic_meta *topic,
-                    const struct topic_config *before, const struct topic_config *after, char *reason,
-                    size_t reason_size)
-{
-    if (!after->wants_remote_storage)
-        return !before->wants_remote_storage || permits_turning_off(c, after, reason, reason_size);
-    if (!before->wants_remote_storage && !permits_turning_on(c, topic, reason, reason_size))
-        return false;
-    const char *obstacle = find_obstacle(after);
-    if (obstacle != NULL) {
-        (void)snprintf(reason, reason_size, "remote.storage.enable=true cannot be combined with %s",
-                       obstacle);
-        return false;
-    }
-    return permits_limits(before, after, reason, reason_size);
+    int rc = 0;
+    if (changes_ms)
+        rc = check_limit("ms", after->local_retention_ms, after->retention_ms, after->stops_remote_copy,
+                         error);
+    if (rc == 0 && changes_bytes)
+        rc = check_limit("bytes", after->local_retention_bytes, after->retention_bytes,
+                         after->stops_remote_copy, error);
+    return rc;
 }
 
 int plan_check_remote(const struct cluster *c, const struct topic_meta *topic,
-                      const struct topic_config *after, char *reason, size_t reason_size)
+                      const struct topic_config *after, struct error *error)
 {
     const struct topic_config before =
         topic_effective_config(topic, &topic->settings, metadata_defaults(c->metadata_log.metadata));
-    return permits(c, topic, &before, after, reason, reason_size) ? 0 : ERR_INVALID_CONFIG;
+    if (!after->wants_remote_storage)
+        return before.wants_remote_storage ? check_turning_off(c, after, error) : 0;
+
+    int rc = before.wants_remote_storage ? 0 : check_turning_on(c, topic, error);
+    if (rc != 0)
+        return rc;
+
+    const char *obstacle = find_obstacle(after);
+    if (obstacle != NULL)
+        return error_set(error, ERR_INVALID_CONFIG, "remote.storage.enable=true cannot be combined with %s",
+                         obstacle);
+    return check_limits(&before, after, error);
 }

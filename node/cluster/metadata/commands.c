@@ -224,13 +224,13 @@ static bool is_retry(const struct metadata *m, const Flotilla__MetadataCommand *
     return command->id != 0 && access_was_applied(&m->access, command->id);
 }
 
-int command_reject(const struct command_check *c, int error, const char *format, ...)
+int command_reject(const struct command_check *c, int code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(c->message, c->message_size, format, arguments);
+    (void)error_vset(c->error, code, format, arguments);
     va_end(arguments);
-    return error;
+    return code;
 }
 
 int command_check(const struct command_check *c, const Flotilla__MetadataCommand *command)

@@ -8,6 +8,7 @@
 #define CLUSTER_METADATA_COMMANDS_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "proto/error.h"
 
 /* These return a pointer to a message that lives until the end of the enclosing block. For example:
  * METADATA_COMMAND(CREATE_VHOST, .create_vhost = name). */
@@ -27,7 +28,7 @@ enum command_kind {
     COMMAND_PLANNED = 1,
     /* It completes when the submitting node has applied it. A retry may apply it again. */
     COMMAND_PLAIN,
-    /* Like COMMAND_PLAIN, but it completes only when no other node can miss it (cluster/routing/peer_wait.h). */
+    /* Like COMMAND_PLAIN, but completes only when no other node can miss it (cluster/routing/peer_wait.h). */
     COMMAND_AWAITED,
     /* Like COMMAND_AWAITED, but it takes effect at most once and raises metadata_access_version. A late node
        does not fail it, and is named in the message instead. */
@@ -43,11 +44,10 @@ enum space_demand { SPACE_ADDITION = 1, SPACE_ADJUSTMENT, SPACE_EXEMPT };
 
 struct command_check {
     const struct metadata *m;
-    char *message;       /* Receives the reason of a rejection, which never contains a secret. */
-    size_t message_size; /* May be 0. */
+    struct error *error; /* Receives a rejection, which never quotes a secret. May be NULL. */
 };
-/* Writes the reason, and returns `error`. */
-__attribute__((format(printf, 3, 4))) int command_reject(const struct command_check *c, int error,
+/* Sets c->error, and returns `code`. */
+__attribute__((format(printf, 3, 4))) int command_reject(const struct command_check *c, int code,
                                                          const char *format, ...);
 
 /* Returns 0, or the result of command_reject. */

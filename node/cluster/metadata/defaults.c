@@ -3,7 +3,6 @@
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include "proto/util/nearest.h"
-#include <stdio.h>
 #include <string.h>
 
 static const struct topic_config_key creation_keys[CREATION_DEFAULTS] = {
@@ -53,15 +52,16 @@ static const struct {
     {"log.roll.jitter.hours", "log.roll.jitter.ms", "an hour is 3600000"},
 };
 
-static void explain_unknown(const char *name, char *reason, size_t reason_size)
+static int reject_unknown(const char *name, struct error *error)
 {
     for (size_t i = 0; i < sizeof time_synonyms / sizeof time_synonyms[0]; i++) {
         if (strcmp(name, time_synonyms[i].name) == 0) {
-            (void)snprintf(reason, reason_size, "%s is not a cluster-wide default; use %s, in which %s", name,
-                           time_synonyms[i].ms_name, time_synonyms[i].unit);
-            return;
+            return error_set(error, ERR_INVALID_CONFIG,
+                             "%s is not a cluster-wide default; use %s, in which %s", name,
+                             time_synonyms[i].ms_name, time_synonyms[i].unit);
         }
     }
+
     const char *names[DEFAULTS_MAX];
     size_t count = 0;
     for (const struct topic_config_key *key = NULL; (key = defaults_next_key(key)) != NULL;) {
@@ -70,24 +70,23 @@ static void explain_unknown(const char *name, char *reason, size_t reason_size)
     const struct topic_config_key *topic_key = topic_config_key(name);
     const char *nearest = topic_key != NULL ? topic_key->broker_name : nearest_name(name, names, count);
     if (nearest != NULL) {
-        (void)snprintf(reason, reason_size, "%.64s is not a cluster-wide default, did you mean %s?", name,
-                       nearest);
-    } else {
-        (void)snprintf(reason, reason_size,
-                       "%.64s cannot be changed at run time; `flotilla cluster config get --all` lists the "
-                       "settings that can, and a node's own are in its configuration file",
-                       name);
+        return error_set(error, ERR_INVALID_CONFIG, "%.64s is not a cluster-wide default, did you mean %s?",
+                         name, nearest);
     }
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "%.64s cannot be changed at run time; `flotilla cluster config get --all` lists the "
+                     "settings that can, and a node's own are in its configuration file",
+                     name);
 }
 
-const struct topic_config_key *defaults_key(const char *name, char *reason, size_t reason_size)
+const struct topic_config_key *defaults_key(const char *name, struct error *error)
 {
     for (const struct topic_config_key *key = NULL; (key = defaults_next_key(key)) != NULL;) {
         if (strcmp(key->broker_name, name) == 0) {
             return key;
         }
     }
-    explain_unknown(name, reason, reason_size);
+    (void)reject_unknown(name, error);
     return NULL;
 }
 
@@ -106,14 +105,14 @@ void defaults_close(struct defaults *d)
 }
 
 static int parse_default(struct defaults *d, const struct topic_config_key *key, const char *text,
-                         char *reason, size_t reason_size)
+                         struct error *error)
 {
     struct topic_config_key named = *key;
     named.name = key->broker_name; /* A rejection must use the name that the client sent. */
     int64_t value;
-    int rc = topic_config_parse(&named, text, &value, reason, reason_size);
+    int rc = topic_config_parse(&named, text, &value, error);
     if (rc == 0 && key->name != NULL) {
-        return topic_config_set(&d->topic, key->name, text, reason, reason_size);
+        return topic_config_set(&d->topic, key->name, text, error);
     }
     if (rc == 0) {
         d->creation[key - creation_keys] = value;
@@ -121,12 +120,12 @@ static int parse_default(struct defaults *d, const struct topic_config_key *key,
     return rc;
 }
 
-int defaults_set(struct defaults *d, const char *name, const char *value, char *reason, size_t reason_size)
+int defaults_set(struct defaults *d, const char *name, const char *value, struct error *error)
 {
-    const struct topic_config_key *key = defaults_key(name, reason, reason_size);
-    int rc = key != NULL ? parse_default(d, key, value, reason, reason_size) : 0;
+    const struct topic_config_key *key = defaults_key(name, NULL);
+    int rc = key != NULL ? parse_default(d, key, value, error) : 0;
     if (rc == 0 && (rc = settings_put(&d->settings, name, value)) != 0) {
-        (void)snprintf(reason, reason_size, "%.64s: the settings are too long or too many", name);
+        return error_set(error, rc, "%.64s: the settings are too long or too many", name);
     }
     return rc;
 }

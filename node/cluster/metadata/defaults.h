@@ -8,6 +8,7 @@
 
 #include "node/cluster/metadata/settings.h"
 #include "node/cluster/metadata/topic_config.h"
+#include "proto/error.h"
 
 /* The defaults for the creation of topics. */
 enum creation_default { DEFAULT_AUTO_CREATE, DEFAULT_REPLICAS, DEFAULT_PARTITIONS, CREATION_DEFAULTS };
@@ -24,14 +25,13 @@ struct defaults {
  * the name of the default. Its `name` and `default_value` are NULL for a creation default. */
 const struct topic_config_key *defaults_next_key(const struct topic_config_key *key);
 const struct topic_config_key *defaults_creation_key(enum creation_default which);
-/* Returns the key, or NULL and a reason why no default has this name. */
-const struct topic_config_key *defaults_key(const char *name, char *reason, size_t reason_size);
+/* Returns the key, or NULL with ERR_INVALID_CONFIG in `error` if no default has this name. */
+const struct topic_config_key *defaults_key(const char *name, struct error *error);
 
 void defaults_init(struct defaults *d);
 void defaults_close(struct defaults *d);
-/* Sets one default. A name that this version does not know is only stored. Returns 0, or ERR_INVALID_CONFIG
- * with a reason. */
-int defaults_set(struct defaults *d, const char *name, const char *value, char *reason, size_t reason_size);
+/* Sets one default. A name unknown to this version is only stored. Returns 0 or ERR_INVALID_CONFIG. */
+int defaults_set(struct defaults *d, const char *name, const char *value, struct error *error);
 /* Returns the creation default, or `node_setting` if it is not set. */
 uint32_t defaults_for_creation(const struct defaults *d, enum creation_default which, uint32_t node_setting);
 

@@ -1,5 +1,4 @@
 #include "node/cluster/metadata/management_record.h"
-#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -44,13 +43,10 @@ void management_release(struct management *m)
 }
 
 int management_merge_record(struct merged_management *result, const struct management *stored,
-                            const Flotilla__Management *change, uint32_t allowed, char *reason,
-                            size_t reason_size)
+                            const Flotilla__Management *change, uint32_t allowed, struct error *error)
 {
-    struct error error;
     struct management decoded = management_decode(change);
-    int rc = error_to_buffer(management_merge(result, stored, &decoded, allowed, &error), &error, reason,
-                             reason_size);
+    int rc = management_merge(result, stored, &decoded, allowed, error);
     management_release(&decoded);
     return rc;
 }

@@ -3,6 +3,7 @@
 #ifndef CLUSTER_METADATA_MANAGEMENT_RECORD_H
 #define CLUSTER_METADATA_MANAGEMENT_RECORD_H
 
+#include "proto/error.h"
 #include "proto/management.h"
 #include "proto/schema/metadata.pb-c.h"
 
@@ -13,7 +14,6 @@ struct management management_decode(const Flotilla__Management *record);
 void management_release(struct management *m);
 /* Works like management_merge. */
 int management_merge_record(struct merged_management *result, const struct management *stored,
-                            const Flotilla__Management *change, uint32_t allowed, char *reason,
-                            size_t reason_size);
+                            const Flotilla__Management *change, uint32_t allowed, struct error *error);
 
 #endif

@@ -380,7 +380,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     topic->meta.lifted_fence = record->lifted_fence;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     struct merged_management management;
-    rc = management_merge_record(&management, NULL, record->management, RULES_OF_TOPICS, NULL, 0);
+    rc = management_merge_record(&management, NULL, record->management, RULES_OF_TOPICS, NULL);
     rc = rc != 0 ? rc : tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {
         topic_destroy(topic);

@@ -138,12 +138,12 @@ static int alter_settings(const struct metadata *m, struct topic_meta *topic,
         settings_remove(&settings, command->reset[i]);
     }
     struct merged_management management;
-    int rc = management_merge_record(&management, &topic->management, command->management, RULES_OF_TOPICS,
-                                     NULL, 0);
+    int rc =
+        management_merge_record(&management, &topic->management, command->management, RULES_OF_TOPICS, NULL);
     rc = rc != 0 ? rc : tables_put_settings(&settings, command->set, command->n_set);
     if (rc == 0) {
         rc = metadata_streams_permit(m, topic, topic->partition_count + command->n_add_partitions, &settings,
-                                     NULL, 0);
+                                     NULL);
     }
     if (rc != 0) {
         settings_clear(&settings);

@@ -137,6 +137,5 @@ enum limit_id metadata_exceeded_limit(const struct metadata *m, const Flotilla__
 int command_reject_at_limit(const struct command_check *c, enum limit_id id)
 {
     limit_reached(c->m->env, id);
-    limit_format(c->m->env, id, c->message, c->message_size);
-    return ERR_TOO_LARGE;
+    return limit_error(c->m->env, id, ERR_TOO_LARGE, c->error);
 }

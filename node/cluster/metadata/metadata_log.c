@@ -9,7 +9,6 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -545,15 +544,13 @@ static size_t proposed_bytes(struct metadata_log *g)
     return bytes;
 }
 
-int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message, char *reason,
-                             size_t reason_size)
+int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message,
+                             struct error *error)
 {
-    struct error error;
     if (env_sabotaged(g->options.env, SABOTAGE_COMMAND_UNGATED)) {
         return 0;
     }
-    return error_to_buffer(feature_check_message(message, metadata_feature_level(g->metadata), &error),
-                           &error, reason, reason_size);
+    return feature_check_message(message, metadata_feature_level(g->metadata), error);
 }
 
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
@@ -563,7 +560,7 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;
     }
-    if (metadata_log_check_level(g, &entry->base, NULL, 0) != 0) {
+    if (metadata_log_check_level(g, &entry->base, NULL) != 0) {
         return ERR_UNSUPPORTED;
     }
     p->bytes = flotilla__metadata_entry__get_packed_size(entry);

@@ -11,6 +11,7 @@
 #include "node/base/retry.h"
 #include "node/cluster/metadata/metadata_space.h"
 #include "node/consensus/raft_group.h"
+#include "proto/error.h"
 
 struct metadata_log_options {
     struct env *env;
@@ -130,7 +131,7 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
                          void (*cb)(struct metadata_log_proposal *p, int status));
 /* Runs feature_check_message at this node's level. metadata_log_propose returns the same error. The node that
  * submits a change checks it too, because an older controller would not recognize a new value. */
-int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message, char *reason,
-                             size_t reason_size);
+int metadata_log_check_level(const struct metadata_log *g, const ProtobufCMessage *message,
+                             struct error *error);
 
 #endif

@@ -3,7 +3,6 @@
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/batch.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/kafka/migration.h"
 #include "proto/label.h"
 #include "proto/util/nearest.h"
@@ -430,7 +429,7 @@ size_t topic_config_value_max(const char *name)
 
 /* ---- setting values ---- */
 
-static int reject_unknown(const char *name, char *reason, size_t reason_size)
+static int reject_unknown(const char *name, struct error *error)
 {
     const char *names[KEY_COUNT];
     for (size_t i = 0; i < KEY_COUNT; i++) {
@@ -438,34 +437,37 @@ static int reject_unknown(const char *name, char *reason, size_t reason_size)
     }
     const char *nearest = nearest_name(name, names, KEY_COUNT);
     if (nearest != NULL) {
-        (void)snprintf(reason, reason_size, "unknown setting %.64s, did you mean %s?", name, nearest);
-    } else {
-        (void)snprintf(reason, reason_size,
-                       "unknown setting %.64s; `flotilla topic describe --all` lists the settings", name);
+        return error_set(error, ERR_INVALID_CONFIG, "unknown setting %.64s, did you mean %s?", name, nearest);
     }
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "unknown setting %.64s; `flotilla topic describe --all` lists the settings", name);
 }
 
 static int reject_value(const struct topic_config_key *key, const char *text, const char *problem,
-                        char *reason, size_t reason_size)
+                        struct error *error)
 {
     if (problem != out_of_range) {
-        (void)snprintf(reason, reason_size, "%s=%.64s: %s", key->name, text, problem);
-    } else if (key->range_reason != NULL) {
-        (void)snprintf(reason, reason_size, "%s=%.64s: not supported: %s", key->name, text,
-                       key->range_reason);
-    } else {
-        (void)snprintf(reason, reason_size, "%s=%.64s: out of range, allowed: %" PRId64 " to %" PRId64,
-                       key->name, text, key->min, key->max);
+        return error_set(error, ERR_INVALID_CONFIG, "%s=%.64s: %s", key->name, text, problem);
     }
-    return ERR_INVALID_CONFIG;
+    if (key->range_reason != NULL) {
+        return error_set(error, ERR_INVALID_CONFIG, "%s=%.64s: not supported: %s", key->name, text,
+                         key->range_reason);
+    }
+    return error_set(error, ERR_INVALID_CONFIG, "%s=%.64s: out of range, allowed: %" PRId64 " to %" PRId64,
+                     key->name, text, key->min, key->max);
 }
 
 static const char *parse(const struct topic_config_key *key, const char *text, int64_t *value)
 {
-    const char *problem = key->parse != NULL                  ? key->parse(text, value)
-                          : key->type == TOPIC_CONFIG_BOOLEAN ? parse_boolean(text, value)
-                                                              : parse_integer(text, value);
+    const char *problem;
+    if (key->parse != NULL) {
+        problem = key->parse(text, value);
+    } else if (key->type == TOPIC_CONFIG_BOOLEAN) {
+        problem = parse_boolean(text, value);
+    } else {
+        problem = parse_integer(text, value);
+    }
+
     return problem == NULL && (*value < key->min || *value > key->max) ? out_of_range : problem;
 }
 
@@ -481,29 +483,25 @@ static void store(struct topic_config *config, const struct topic_config_key *ke
     }
 }
 
-int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value, char *reason,
-                       size_t reason_size)
+int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value,
+                       struct error *error)
 {
     const char *problem = parse(key, text, value);
-    return problem != NULL ? reject_value(key, text, problem, reason, reason_size) : 0;
+    return problem != NULL ? reject_value(key, text, problem, error) : 0;
 }
 
-int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
-                     size_t reason_size)
+int topic_config_set(struct topic_config *config, const char *name, const char *value, struct error *error)
 {
-    struct error error;
     if (label_key(name) != NULL) {
-        return value != NULL ? error_to_buffer(label_usage_add(&(struct label_usage){0}, name, value, &error),
-                                               &error, reason, reason_size)
-                             : 0;
+        return value != NULL ? label_usage_add(&(struct label_usage){0}, name, value, error) : 0;
     }
+
     const struct topic_config_key *key = topic_config_key(name);
     if (key == NULL) {
-        return reject_unknown(name, reason, reason_size);
+        return reject_unknown(name, error);
     }
     int64_t parsed;
-    int rc =
-        topic_config_parse(key, value != NULL ? value : key->default_value, &parsed, reason, reason_size);
+    int rc = topic_config_parse(key, value != NULL ? value : key->default_value, &parsed, error);
     if (rc == 0) {
         store(config, key, parsed);
     }
@@ -531,28 +529,25 @@ bool topic_config_is_indexed(const struct topic_config *config)
     return (config->captures_subjects || has_indexed_setting(config)) && !topic_config_compacts(config);
 }
 
-int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size)
+int topic_config_check(const struct topic_config *config, struct error *error)
 {
     if (has_indexed_setting(config) && config->cleanup != TOPIC_CLEANUP_DELETE) {
-        (void)snprintf(
-            reason, reason_size,
+        return error_set(
+            error, ERR_INVALID_CONFIG,
             "retention.messages, retention.subject.messages, retention.discard and retention.rollup need "
             "cleanup.policy=delete");
-        return ERR_INVALID_CONFIG;
     }
     if (config->retention_policy != TOPIC_RETAIN_LIMITS &&
         (topic_config_compacts(config) || config->is_migrating)) {
-        (void)snprintf(reason, reason_size,
-                       "a topic that is compacted or being migrated needs retention.policy=limits");
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "a topic that is compacted or being migrated needs retention.policy=limits");
     }
     if (config->min_compaction_lag_ms <= config->max_compaction_lag_ms) {
         return 0;
     }
-    (void)snprintf(reason, reason_size,
-                   "min.compaction.lag.ms=%" PRId64 " must not exceed max.compaction.lag.ms=%" PRId64,
-                   config->min_compaction_lag_ms, config->max_compaction_lag_ms);
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "min.compaction.lag.ms=%" PRId64 " must not exceed max.compaction.lag.ms=%" PRId64,
+                     config->min_compaction_lag_ms, config->max_compaction_lag_ms);
 }
 
 bool topic_config_equal(const struct topic_config *a, const struct topic_config *b)
@@ -604,16 +599,14 @@ static bool list_add(char list[TOPIC_CONFIG_VALUE_MAX + 1], const char *source, 
 }
 
 int topic_config_resolve(const char *name, const char *current, enum topic_config_operation operation,
-                         const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], char *reason,
-                         size_t reason_size)
+                         const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], struct error *error)
 {
     const struct topic_config_key *key = topic_config_key(name);
     if (key == NULL) {
-        return reject_unknown(name, reason, reason_size);
+        return reject_unknown(name, error);
     }
     if (operation != TOPIC_CONFIG_SET && key->type != TOPIC_CONFIG_LIST) {
-        return reject_value(key, operand, "APPEND and SUBTRACT need a setting that is a list", reason,
-                            reason_size);
+        return reject_value(key, operand, "APPEND and SUBTRACT need a setting that is a list", error);
     }
     const char *before = current != NULL ? current : key->default_value;
     bool fits;
@@ -625,5 +618,5 @@ int topic_config_resolve(const char *name, const char *current, enum topic_confi
     } else {
         fits = snprintf(result, TOPIC_CONFIG_VALUE_MAX + 1, "%s", operand) <= TOPIC_CONFIG_VALUE_MAX;
     }
-    return fits ? 0 : reject_value(key, operand, "the value would be too long", reason, reason_size);
+    return fits ? 0 : reject_value(key, operand, "the value would be too long", error);
 }

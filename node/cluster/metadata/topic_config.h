@@ -7,6 +7,7 @@
 #define CLUSTER_METADATA_TOPIC_CONFIG_H
 
 #include "proto/contract.h"
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -162,16 +163,15 @@ const struct topic_config_key *topic_config_key(const char *name);
 size_t topic_config_value_max(const char *name);
 
 void topic_config_defaults(struct topic_config *config);
-/* Parses and validates a value. Returns 0, or ERR_INVALID_CONFIG with a reason. */
-int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value, char *reason,
-                       size_t reason_size);
+/* Parses and validates a value. Returns 0 or ERR_INVALID_CONFIG. */
+int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value,
+                       struct error *error);
 /* Parses `value` and sets one key; a NULL value selects the default. Returns 0, or ERR_INVALID_CONFIG with
- * `config` unchanged. The reason names the key, the value and the allowed values; for an unknown key, it
+ * `config` unchanged. The error names the key, the value and the allowed values; for an unknown key, it
  * suggests the most similar name. A label (proto/label.h) is only checked. */
-int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
-                     size_t reason_size);
-/* Checks the rules that involve several keys. Returns 0, or ERR_INVALID_CONFIG with a reason. */
-int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size);
+int topic_config_set(struct topic_config *config, const char *name, const char *value, struct error *error);
+/* Checks the rules that involve several keys. Returns 0 or ERR_INVALID_CONFIG. */
+int topic_config_check(const struct topic_config *config, struct error *error);
 bool topic_config_equal(const struct topic_config *a, const struct topic_config *b);
 /* Returns the compression level of the configured codec, in the form that codec_compress expects. */
 int topic_config_compression_level(const struct topic_config *config);
@@ -189,10 +189,9 @@ struct topic_config_entry {
 };
 
 /* Writes the value that a key has after the operation to `result`, without validating it. A NULL `current`
- * means the default value. Returns 0, or ERR_INVALID_CONFIG with a reason if a list operation names a key
+ * means the default value. Returns 0, or ERR_INVALID_CONFIG if a list operation names a key
  * that is not a list, or if the result is too long. */
 int topic_config_resolve(const char *name, const char *current, enum topic_config_operation operation,
-                         const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], char *reason,
-                         size_t reason_size);
+                         const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], struct error *error);
 
 #endif

@@ -45,14 +45,13 @@ static void configure_private(struct topic_config *config)
 struct topic_config topic_effective_config(const struct topic_meta *topic, const struct settings *settings,
                                            const struct defaults *defaults)
 {
-    char reason[256];
     struct topic_config config = defaults->topic;
     if (!follows_defaults(topic)) {
         topic_config_defaults(&config);
     }
     for (size_t i = 0; i < settings->count; i++) {
         /* This fails only for keys from a newer version, which this binary ignores. */
-        (void)topic_config_set(&config, settings->names[i], settings->values[i], reason, sizeof reason);
+        (void)topic_config_set(&config, settings->names[i], settings->values[i], NULL);
     }
     config.captures_subjects = settings_get_text(settings, TOPIC_SUBJECTS) != NULL;
     config.counts_as_memory = (topic->management.rules & RULE_COUNTS_MEMORY_SIZE) != 0;
@@ -65,12 +64,11 @@ struct topic_config topic_effective_config(const struct topic_meta *topic, const
 
 int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *const *records, size_t count)
 {
-    char reason[256];
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
         const struct topic_config_key *key = topic_config_key(records[i]->name);
         int64_t value;
-        rc = key != NULL ? topic_config_parse(key, records[i]->value, &value, reason, sizeof reason) : 0;
+        rc = key != NULL ? topic_config_parse(key, records[i]->value, &value, NULL) : 0;
         if (rc == 0) {
             rc = settings_put(settings, records[i]->name, records[i]->value);
         }
@@ -102,11 +100,10 @@ const struct defaults *metadata_defaults(const struct metadata *m)
 
 int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count)
 {
-    char reason[256];
     struct defaults defaults;
     defaults_init(&defaults);
     for (size_t i = 0; i < count; i++) {
-        if (defaults_set(&defaults, records[i]->name, records[i]->value, reason, sizeof reason) != 0) {
+        if (defaults_set(&defaults, records[i]->name, records[i]->value, NULL) != 0) {
             defaults_close(&defaults);
             return ERR_INVALID_CONFIG;
         }

@@ -374,13 +374,12 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
     struct error rejection;
-    op->status = request_check_size(request, rejection.message, sizeof rejection.message);
+    op->status = request_check_size(request, &rejection);
     if (op->status == 0) {
-        op->status = metadata_log_check_level(&c->metadata_log, &request->base, rejection.message,
-                                              sizeof rejection.message);
+        op->status = metadata_log_check_level(&c->metadata_log, &request->base, &rejection);
     }
     if (op->status != 0) {
-        async_explain_text(&op->async, rejection.message);
+        async_explain_with(&op->async, &rejection);
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);
         async_submitted(&op->async);

@@ -258,8 +258,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     change->bytes = size + CHANGE_OVERHEAD_BYTES;
     op->status = size > QUEUE_CHANGE_BYTES_MAX
                      ? ERR_TOO_LARGE
-                     : metadata_log_check_level(&c->metadata_log, &record->base, rejection.message,
-                                                sizeof rejection.message);
+                     : metadata_log_check_level(&c->metadata_log, &record->base, &rejection);
     if (op->status == 0 &&
         !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
                         false, change->bytes, &change->hold))

@@ -77,7 +77,7 @@ static void check_kind(struct metadata *m, const Flotilla__MetadataEntry *entry,
         request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_BATCH;
         request.batch = entry->batch;
     }
-    assert_int_equal(request_check_size(&request, NULL, 0) == 0, fits && type->kind != COMMAND_PLANNED);
+    assert_int_equal(request_check_size(&request, NULL) == 0, fits && type->kind != COMMAND_PLANNED);
     assert_true(apply(m, entry) == ERR_INVALID_ARGUMENT || fits);
 }
 

@@ -31,14 +31,13 @@ static void test_every_default_value_is_accepted(void **state)
     (void)state;
     struct topic_config defaults;
     struct topic_config config;
-    char reason[256];
+    struct error error;
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
     topic_config_defaults(&defaults);
     config = defaults;
     for (size_t i = 0; i < count; i++) {
-        assert_int_equal(
-            topic_config_set(&config, keys[i].name, keys[i].default_value, reason, sizeof reason), 0);
+        assert_int_equal(topic_config_set(&config, keys[i].name, keys[i].default_value, &error), 0);
         assert_true(strlen(keys[i].help) > 0);
     }
     assert_true(topic_config_equal(&config, &defaults));
@@ -48,20 +47,19 @@ static void test_valid_value_updates_config(void **state)
 {
     (void)state;
     struct topic_config config;
-    char reason[256];
+    struct error error;
     topic_config_defaults(&config);
-    assert_int_equal(topic_config_set(&config, "retention.ms", "-1", reason, sizeof reason), 0);
-    assert_int_equal(topic_config_set(&config, "segment.bytes", "65536", reason, sizeof reason), 0);
-    assert_int_equal(topic_config_set(&config, "compression.type", "zstd", reason, sizeof reason), 0);
-    assert_int_equal(
-        topic_config_set(&config, "message.timestamp.type", "LogAppendTime", reason, sizeof reason), 0);
-    assert_int_equal(topic_config_set(&config, "min.insync.replicas", "2", reason, sizeof reason), 0);
+    assert_int_equal(topic_config_set(&config, "retention.ms", "-1", &error), 0);
+    assert_int_equal(topic_config_set(&config, "segment.bytes", "65536", &error), 0);
+    assert_int_equal(topic_config_set(&config, "compression.type", "zstd", &error), 0);
+    assert_int_equal(topic_config_set(&config, "message.timestamp.type", "LogAppendTime", &error), 0);
+    assert_int_equal(topic_config_set(&config, "min.insync.replicas", "2", &error), 0);
     assert_int_equal(config.retention_ms, -1);
     assert_int_equal(config.segment_bytes, 65536);
     assert_int_equal(config.compression, BATCH_ZSTD);
     assert_true(config.log_append_time);
     assert_int_equal(config.min_insync_replicas, 2);
-    assert_int_equal(topic_config_set(&config, "compression.type", "uncompressed", reason, sizeof reason), 0);
+    assert_int_equal(topic_config_set(&config, "compression.type", "uncompressed", &error), 0);
     assert_int_equal(config.compression, BATCH_NONE);
 }
 
@@ -104,13 +102,12 @@ static void test_invalid_value_is_rejected_with_reason(void **state)
         const struct rejection *r = &rejections[i];
         struct topic_config defaults;
         struct topic_config config;
-        char reason[256] = "";
+        struct error error;
         topic_config_defaults(&defaults);
         config = defaults;
-        assert_int_equal(topic_config_set(&config, r->name, r->value, reason, sizeof reason),
-                         ERR_INVALID_CONFIG);
-        assert_non_null(strstr(reason, r->expected_text));
-        assert_non_null(strstr(reason, r->name));
+        assert_int_equal(topic_config_set(&config, r->name, r->value, &error), ERR_INVALID_CONFIG);
+        assert_non_null(strstr(error.message, r->expected_text));
+        assert_non_null(strstr(error.message, r->name));
         assert_true(topic_config_equal(&config, &defaults));
     }
 }
@@ -141,27 +138,28 @@ static void test_values_that_kafka_allows_are_accepted(void **state)
         {"segment.ms", "1"},
     };
     struct topic_config config;
-    char reason[256];
+    struct error error;
     topic_config_defaults(&config);
     for (size_t i = 0; i < sizeof legal / sizeof legal[0]; i++) {
-        if (topic_config_set(&config, legal[i][0], legal[i][1], reason, sizeof reason) != 0) {
-            fail_msg("%s", reason);
+        if (topic_config_set(&config, legal[i][0], legal[i][1], &error) != 0) {
+            fail_msg("%s", error.message);
         }
     }
     assert_int_equal(config.cleanup, TOPIC_CLEANUP_DELETE | TOPIC_CLEANUP_COMPACT);
     assert_int_equal(config.min_dirty_ratio, TOPIC_RATIO_ONE / 10);
     assert_int_equal(config.retention_ms, 5);
     assert_int_equal(config.segment_bytes, INT32_MAX);
-    assert_int_equal(topic_config_set(&config, "cleanup.policy", "", reason, sizeof reason), 0);
+    assert_int_equal(topic_config_set(&config, "cleanup.policy", "", &error), 0);
     assert_int_equal(config.cleanup, 0);
 }
 
 static void assert_resolved(const char *current, enum topic_config_operation operation, const char *operand,
                             const char *expected)
 {
-    char result[TOPIC_CONFIG_VALUE_MAX + 1], reason[256];
+    char result[TOPIC_CONFIG_VALUE_MAX + 1];
+    struct error error;
     assert_int_equal(topic_config_resolve("leader.replication.throttled.replicas", current, operation,
-                                          operand, result, reason, sizeof reason),
+                                          operand, result, &error),
                      0);
     assert_string_equal(result, expected);
 }
@@ -175,12 +173,12 @@ static void test_list_append_and_subtract_yield_complete_list(void **state)
     assert_resolved("0:1", TOPIC_CONFIG_SUBTRACT, "0:1", "");
     assert_resolved("0:1", TOPIC_CONFIG_SET, " 0:2", " 0:2");
 
-    char full[TOPIC_CONFIG_VALUE_MAX + 1] = "", result[TOPIC_CONFIG_VALUE_MAX + 1], reason[256];
+    char full[TOPIC_CONFIG_VALUE_MAX + 1] = "", result[TOPIC_CONFIG_VALUE_MAX + 1];
+    struct error error;
     memset(full, '1', TOPIC_CONFIG_VALUE_MAX);
-    assert_int_equal(
-        topic_config_resolve("cleanup.policy", full, TOPIC_CONFIG_APPEND, "2", result, reason, sizeof reason),
-        ERR_INVALID_CONFIG);
-    assert_non_null(strstr(reason, "too long"));
+    assert_int_equal(topic_config_resolve("cleanup.policy", full, TOPIC_CONFIG_APPEND, "2", result, &error),
+                     ERR_INVALID_CONFIG);
+    assert_non_null(strstr(error.message, "too long"));
 }
 
 static void test_topic_name_check_accepts_only_valid_names(void **state)

@@ -51,8 +51,7 @@ static int tear_down(void **state)
 
 static void configure(struct test *t, const char *name, const char *value)
 {
-    char reason[256];
-    assert_int_equal(topic_config_set(&t->options.config, name, value, reason, sizeof reason), 0);
+    assert_int_equal(topic_config_set(&t->options.config, name, value, NULL), 0);
 }
 
 static void put_varint(struct bytes *out, int64_t value)

@@ -47,13 +47,14 @@ bool settings_translate(struct kafka_migration *k, struct moving_topic *t, const
                         const char *value, enum setting_origin origin)
 {
     const struct topic_config_key *key = topic_config_key(name);
-    char reason[256] = "Kafka does not reveal its value";
+    struct error error;
     int64_t parsed;
     if (strcmp(name, MIGRATION_SETTING) == 0 || (key == NULL && origin == SETTING_BUILT_IN))
         return true;
     if (key == NULL) {
         migrate_risk(k->m, "topic", t->name, name, "Flotilla does not have the setting %s", name);
-    } else if (value == NULL || topic_config_parse(key, value, &parsed, reason, sizeof(reason)) != 0) {
+    } else if (value == NULL || topic_config_parse(key, value, &parsed, &error) != 0) {
+        const char *reason = value == NULL ? "Kafka does not reveal its value" : error_describe(&error);
         if (concerns_only_storage(name)) {
             kafka_note(k, MIGRATE_DIFFERS, "topic", t->name, "%s is not copied: %s", name, reason);
             return true;
@@ -82,13 +83,11 @@ void settings_keep_records(struct kafka_migration *k, struct moving_topic *t, bo
 
 static bool differs(const struct topic_config_key *key, const char *wanted, const char *actual)
 {
-    char reason[256];
     int64_t a, b;
     if (!has_effect(key) || concerns_only_storage(key->name) || strcmp(wanted, actual) == 0)
         return false;
-    return key->type == TOPIC_CONFIG_STRING ||
-           topic_config_parse(key, wanted, &a, reason, sizeof(reason)) != 0 ||
-           topic_config_parse(key, actual, &b, reason, sizeof(reason)) != 0 || a != b;
+    return key->type == TOPIC_CONFIG_STRING || topic_config_parse(key, wanted, &a, NULL) != 0 ||
+           topic_config_parse(key, actual, &b, NULL) != 0 || a != b;
 }
 
 static const char *value_in(const json_t *settings, const char *name, const struct topic_config_key *key)

@@ -6,6 +6,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -68,37 +69,39 @@ static int check_queue(const struct metadata *m, const Flotilla__QueueRecord *qu
     return fits ? tables_check_queue(t, queue, &settings) : ERR_TOO_LARGE;
 }
 
-int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message,
-                    size_t message_size)
+int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, struct error *error)
 {
-    if (metadata_topic(m, job->topic->name) != NULL) {
-        snprintf(message, message_size, "topic %s already exists; choose another name", job->topic->name);
-        return ERR_TOPIC_EXISTS;
-    }
+    if (metadata_topic(m, job->topic->name) != NULL)
+        return error_set(error, ERR_TOPIC_EXISTS, "topic %s already exists; choose another name",
+                         job->topic->name);
     int rc = job->queue != NULL ? check_queue(m, job->queue) : 0;
     if (rc != 0)
-        snprintf(message, message_size, "cannot create queue '%s' in vhost '%s': %s", job->queue->name,
-                 job->queue->vhost,
-                 rc == ERR_EXISTS ? "it already exists; choose another name" : error_text(rc));
-    return rc;
+        return error_set(error, rc, "cannot create queue '%s' in vhost '%s': %s", job->queue->name,
+                         job->queue->vhost,
+                         rc == ERR_EXISTS ? "it already exists; choose another name" : error_text(rc));
+    return 0;
 }
 
 /* ---- ending ---- */
 
-static void fail(struct metadata *m, const char *message)
+/* The text is stored in the metadata, so its limit is part of the format. */
+__attribute__((format(printf, 2, 3))) static void fail(struct metadata *m, const char *format, ...)
 {
+    char message[FAILURE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(message, sizeof message, format, arguments);
+    va_end(arguments);
+
     m->clone->state = CLONE_FAILED;
     m->clone->failure = memory_strdup(message);
 }
 
 void clone_note_retired(struct metadata *m, uint32_t node_id)
 {
-    char message[FAILURE_SIZE];
     if (metadata_running_clone_job(m) == NULL || clone_job_node(m->clone, node_id) == NULL)
         return;
-    snprintf(message, sizeof message, "node %" PRIu32 " has left the cluster; start the restore again",
-             host_of_node(node_id));
-    fail(m, message);
+    fail(m, "node %" PRIu32 " has left the cluster; start the restore again", host_of_node(node_id));
 }
 
 static int add_topic(struct metadata *m, const Flotilla__TopicRecord *planned)
@@ -143,7 +146,6 @@ static int add_queue(struct metadata *m, const Flotilla__CloneJob *job)
 
 static void complete(struct metadata *m)
 {
-    char message[FAILURE_SIZE];
     int rc = add_topic(m, m->clone->topic);
     if (rc == 0 && m->clone->queue != NULL && (rc = add_queue(m, m->clone)) != 0)
         remove_topic(m, m->clone->topic);
@@ -151,8 +153,7 @@ static void complete(struct metadata *m)
         m->clone->state = CLONE_DONE;
         return;
     }
-    snprintf(message, sizeof message, "cannot create %s: %s", clone_job_name(m->clone), error_text(rc));
-    fail(m, message);
+    fail(m, "cannot create %s: %s", clone_job_name(m->clone), error_text(rc));
 }
 
 /* ---- the command ---- */
@@ -183,7 +184,7 @@ static int start(struct metadata *m, uint64_t id, const Flotilla__CloneJob *job)
 
 static void note_report(struct metadata *m, const Flotilla__CloneNode *report)
 {
-    char message[FAILURE_SIZE];
+    struct error error;
     bool is_done = true;
     for (size_t i = 0; i < m->clone->n_nodes; i++) {
         Flotilla__CloneNode **node = &m->clone->nodes[i];
@@ -193,8 +194,9 @@ static void note_report(struct metadata *m, const Flotilla__CloneNode *report)
         }
         is_done &= (*node)->is_done;
     }
-    if (clone_job_check(m, m->clone, message, sizeof message) != 0)
-        fail(m, message);
+
+    if (clone_job_check(m, m->clone, &error) != 0)
+        fail(m, "%s", error_describe(&error));
     else if (is_done)
         complete(m);
 }

@@ -8,6 +8,7 @@
 #define CLUSTER_METADATA_ARCHIVE_CLONE_JOB_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "proto/error.h"
 
 /* The values are stored in the metadata log. */
 enum clone_state { CLONE_RUNNING = 1, CLONE_DONE = 2, CLONE_FAILED = 3, CLONE_CANCELED = 4 };
@@ -23,8 +24,7 @@ Flotilla__PartitionRecord *clone_job_partition(const Flotilla__CloneJob *job, si
 /* Returns NULL if the node gets no replica. */
 const Flotilla__CloneNode *clone_job_node(const Flotilla__CloneJob *job, uint32_t node_id);
 bool clone_job_is_valid(const Flotilla__CloneJob *job); /* Checks only what the functions above rely on. */
-/* Returns 0 if the job's topic and queue could be created now, or an error and a message. */
-int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, char *message,
-                    size_t message_size);
+/* Returns 0 if the job's topic and queue could be created now, or an error. */
+int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, struct error *error);
 
 #endif

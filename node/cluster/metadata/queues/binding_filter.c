@@ -1,10 +1,8 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/queue/binding_filter.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,28 +17,23 @@ static bool is_text(const struct record_header *h)
 }
 
 int binding_compile_filter(enum exchange_type source, const struct binding_meta *binding,
-                           struct selector **selector, char *message, size_t message_size)
+                           struct selector **selector, struct error *error)
 {
-    struct error error;
     const struct record_header *text = argument(binding, BINDING_FILTER),
                                *origin = argument(binding, BINDING_NO_LOCAL);
     *selector = NULL;
     if (text == NULL && origin == NULL)
         return 0;
-    if (source != EXCHANGE_DIRECT && source != EXCHANGE_FANOUT && source != EXCHANGE_TOPIC) {
-        snprintf(message, message_size, "a selector or no-local needs a direct, fanout or topic exchange");
-        return ERR_INVALID_SELECTOR;
-    }
-    if ((text != NULL && !is_text(text)) || (origin != NULL && !is_text(origin))) {
-        snprintf(message, message_size,
-                 BINDING_FILTER " and " BINDING_NO_LOCAL " must be text that is not empty");
-        return ERR_INVALID_SELECTOR;
-    }
+    if (source != EXCHANGE_DIRECT && source != EXCHANGE_FANOUT && source != EXCHANGE_TOPIC)
+        return error_set(error, ERR_INVALID_SELECTOR,
+                         "a selector or no-local needs a direct, fanout or topic exchange");
+    if ((text != NULL && !is_text(text)) || (origin != NULL && !is_text(origin)))
+        return error_set(error, ERR_INVALID_SELECTOR,
+                         BINDING_FILTER " and " BINDING_NO_LOCAL " must be text that is not empty");
     if (text == NULL)
         return 0;
     char *terminated = memory_checked(strndup((const char *)text->value, text->value_size));
-    int rc = error_to_buffer(selector_compile_as(BINDING_FILTER_SYNTAX, terminated, selector, &error), &error,
-                             message, message_size);
+    int rc = selector_compile_as(BINDING_FILTER_SYNTAX, terminated, selector, error);
     free(terminated);
     return rc;
 }

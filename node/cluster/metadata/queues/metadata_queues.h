@@ -5,6 +5,7 @@
 #define CLUSTER_METADATA_QUEUES_METADATA_QUEUES_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "proto/error.h"
 #include "proto/queue/exchange_type.h"
 #include "proto/queue/settings.h"
 
@@ -145,9 +146,9 @@ void metadata_each_dead_letter_source(const struct metadata *m, const char *vhos
 const struct queue_meta *metadata_stream_of_topic(const struct metadata *m,
                                                   const uint8_t topic_id[TOPIC_ID_SIZE]);
 /* Returns 0, or ERR_INVALID_CONFIG if one of the topic's streams rules out this number of partitions or these
- * settings. `reason` may be NULL. */
+ * settings. */
 int metadata_streams_permit(const struct metadata *m, const struct topic_meta *topic, size_t partitions,
-                            const struct settings *settings, char *reason, size_t reason_size);
+                            const struct settings *settings, struct error *error);
 
 /* Each partition of a queue is stored in a queue log (node/queue/log/queue_log.h). The id of that log is the
  * partition's Raft group id, or for a transient queue its id with this bit set. */
@@ -239,8 +240,8 @@ uint32_t binding_weight(const char *routing_key);
 #define BINDING_SELECTOR "rjms_erlang_selector"
 struct selector;
 /* Compiles that argument. The results are those of selector_compile_term. */
-int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
-                             size_t message_size);
+int binding_compile_selector(const struct binding_meta *binding, struct selector **selector,
+                             struct error *error);
 /* Calls `each` for the bindings of which the queue is the destination, in the same order on every node. */
 void metadata_each_binding_to(const struct metadata *m, const char *vhost, const char *queue,
                               void (*each)(void *data, const struct binding_meta *b), void *data);
@@ -304,8 +305,8 @@ struct routing {
     /* The subscriptions that select the message. Their queues are not among `queues`. */
     const struct subscription **subscriptions;
     size_t subscription_count;
-    size_t undecided_subscriptions;  /* So many of them, at the end, are undecided instead. */
-    size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */
+    size_t undecided_subscriptions; /* So many of them, at the end, are undecided instead. */
+    size_t filtered_count;          /* The subscriptions whose filter policies have rejected the message. */
     int64_t delay_ms; /* The message's exchange_delay_of if it has reached a delayed exchange, or else 0. */
     struct routing_scratch *scratch; /* Private. */
 };

@@ -54,7 +54,7 @@ static int merge_management(const struct management *stored, const Flotilla__Man
                             uint32_t allowed, Flotilla__Management **result)
 {
     struct merged_management merged;
-    int rc = management_merge_record(&merged, stored, change, allowed, NULL, 0);
+    int rc = management_merge_record(&merged, stored, change, allowed, NULL);
     *result = rc == 0 ? management_encode(&merged.value) : NULL;
     return rc;
 }

@@ -13,11 +13,9 @@
 #include "proto/amqp/header_types.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "proto/error_buffer.h"
 #include "proto/queue/exchange_delay.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,10 +39,10 @@ struct routing_scratch {
     const struct exchange_entry **pending; /* Those of them whose bindings have not been followed yet. */
     size_t pending_count, pending_capacity;
     const struct record *record;
-    struct record_sizes sizes; /* Those of the message, once `has_sizes` is set. */
+    struct record_sizes sizes;            /* Those of the message, once `has_sizes` is set. */
     const struct record_header *protocol; /* Its HEADER_SUBSCRIPTION_PROTOCOL, once `has_protocol` is set. */
     bool has_sizes, has_protocol;
-    bool has_match; /* A binding of the current exchange has matched. */
+    bool has_match;       /* A binding of the current exchange has matched. */
     uint64_t search_cost; /* Of the searches by key, which serve the bindings of all users together. */
     struct routing_budget budget;
     bool exceeds_own_budget, has_reached_default;
@@ -520,19 +518,16 @@ static bool matches_headers(const struct binding_meta *b, const struct record *r
 
 /* ---- x-jms-topic exchanges ---- */
 
-int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
-                             size_t message_size)
+int binding_compile_selector(const struct binding_meta *binding, struct selector **selector,
+                             struct error *error)
 {
-    struct error error;
     for (size_t i = 0; i < binding->argument_count; i++) {
         struct word term = value_of(&binding->arguments[i]);
         if (word_is(name_of(&binding->arguments[i]), BINDING_SELECTOR))
-            return error_to_buffer(selector_compile_term(term.text, term.size, selector, &error), &error,
-                                   message, message_size);
+            return selector_compile_term(term.text, term.size, selector, error);
     }
     *selector = NULL;
-    snprintf(message, message_size, "the binding needs this argument");
-    return ERR_INVALID_SELECTOR;
+    return error_set(error, ERR_INVALID_SELECTOR, "the binding needs this argument");
 }
 
 /* x-consistent-hash exchanges.

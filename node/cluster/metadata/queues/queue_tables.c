@@ -193,10 +193,8 @@ static int compile_selector(enum exchange_type source, const Flotilla__BindingRe
                             struct selector **selector)
 {
     const struct binding_meta binding = binding_decode(record);
-    char reason[8];
-    int rc = source == EXCHANGE_SELECTOR
-                 ? binding_compile_selector(&binding, selector, NULL, 0)
-                 : binding_compile_filter(source, &binding, selector, reason, sizeof reason);
+    int rc = source == EXCHANGE_SELECTOR ? binding_compile_selector(&binding, selector, NULL)
+                                         : binding_compile_filter(source, &binding, selector, NULL);
     free((void *)binding.arguments);
     return rc;
 }
@@ -238,7 +236,7 @@ static int put_subscription(struct queue_tables *t, struct exchange_entry *topic
     b->source = topic;
     b->record = retain(t, &record->base);
     b->meta = binding_decode(b->record);
-    b->subscription = subscription_compile(topic->meta.vhost, &b->meta, NULL, 0);
+    b->subscription = subscription_compile(topic->meta.vhost, &b->meta, NULL);
     if (b->subscription == NULL) {
         release(t, &b->record->base);
         binding_destroy(b);
@@ -366,7 +364,7 @@ static void exchange_destroy(void *item)
 static bool is_storable(const Flotilla__Management *record, uint32_t allowed)
 {
     struct merged_management merged;
-    return record == NULL || (management_merge_record(&merged, NULL, record, allowed, NULL, 0) == 0 &&
+    return record == NULL || (management_merge_record(&merged, NULL, record, allowed, NULL) == 0 &&
                               merged.value.attribute_count == record->n_attributes);
 }
 

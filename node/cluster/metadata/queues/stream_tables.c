@@ -201,34 +201,29 @@ void tables_sync_stream_of(struct metadata *m, const struct topic_meta *topic)
 }
 
 int metadata_streams_permit(const struct metadata *m, const struct topic_meta *topic, size_t partitions,
-                            const struct settings *settings, char *reason, size_t reason_size)
+                            const struct settings *settings, struct error *error)
 {
     const struct queue_meta *q = topic_stream(m, topic->id);
     struct limit limits[STREAM_LIMITS];
     if (q == NULL)
         return 0;
-    if (partitions != 1) {
-        snprintf(reason, reason_size, "the topic is a stream, so it must keep one partition");
-        return ERR_INVALID_CONFIG;
-    }
+    if (partitions != 1)
+        return error_set(error, ERR_INVALID_CONFIG, "the topic is a stream, so it must keep one partition");
     limits_of(q, settings, limits);
     for (const struct limit *l = limits; l < limits + STREAM_LIMITS; l++) {
         if (l->value == QUEUE_NO_LIMIT || has_setting(settings, l->topic_name, l->text))
             continue;
-        snprintf(reason, reason_size, "the topic's stream sets %s=%s; change the stream's %s instead",
-                 l->topic_name, l->text, l->stream_name);
-        return ERR_INVALID_CONFIG;
+        return error_set(error, ERR_INVALID_CONFIG,
+                         "the topic's stream sets %s=%s; change the stream's %s instead", l->topic_name,
+                         l->text, l->stream_name);
     }
     const struct topic_config config = topic_effective_config(topic, settings, &m->defaults);
-    if (topic_awaits_queues(&config)) {
-        snprintf(reason, reason_size, "the topic has a stream queue, so " STREAM_CYCLE_REASON);
-        return ERR_INVALID_CONFIG;
-    }
+    if (topic_awaits_queues(&config))
+        return error_set(error, ERR_INVALID_CONFIG, "the topic has a stream queue, so " STREAM_CYCLE_REASON);
     if (!stream_has_retention(&q->settings) || topic_config_deletes(&config))
         return 0;
-    snprintf(reason, reason_size,
-             "the topic's stream has max-age or max-bytes, so cleanup.policy needs delete");
-    return ERR_INVALID_CONFIG;
+    return error_set(error, ERR_INVALID_CONFIG,
+                     "the topic's stream has max-age or max-bytes, so cleanup.policy needs delete");
 }
 
 static bool is_implied(const struct limit limits[STREAM_LIMITS], const char *name, const char *value)

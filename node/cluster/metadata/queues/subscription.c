@@ -60,16 +60,11 @@ void subscription_id(const char *topic, const char *queue, char id[SUBSCRIPTION_
 
 /* ---- compiling ---- */
 
-struct reason {
-    char *text;
-    size_t size;
-};
-
-__attribute__((format(printf, 2, 3))) static bool reject(struct reason reason, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static bool reject(struct error *error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason.text, reason.size, format, arguments);
+    (void)error_vset(error, ERR_INVALID_ARGUMENT, format, arguments);
     va_end(arguments);
     return false;
 }
@@ -79,41 +74,41 @@ static bool has_value(const struct subscription *s, enum subscription_argument a
     return s->arguments[argument] != NULL && strcmp(s->arguments[argument], value) == 0;
 }
 
-static bool check_value(const struct subscription *s, enum subscription_argument i, struct reason reason)
+static bool check_value(const struct subscription *s, enum subscription_argument i, struct error *error)
 {
     const char *value = s->arguments[i], *const *choices = syntax[i].choices;
     if (syntax[i].characters != NULL)
         return value[strspn(value, syntax[i].characters)] == '\0' ||
-               reject(reason, "%s: Invalid value [%.64s].", syntax[i].name, value);
+               reject(error, "%s: Invalid value [%.64s].", syntax[i].name, value);
     for (size_t k = 0; choices[k] != NULL; k++)
         if (has_value(s, i, choices[k]))
             return true;
     if (choices[0] != NULL)
-        return reject(reason, "%s: Invalid value [%.64s]. Must be %s or %s.", syntax[i].name, value,
+        return reject(error, "%s: Invalid value [%.64s]. Must be %s or %s.", syntax[i].name, value,
                       choices[0], choices[1]);
     json_t *object = i != SUBSCRIPTION_FILTER ? json_text_load_small(value, 0) : json_object();
     bool is_valid = json_is_object(object);
     json_decref(object);
-    return is_valid || reject(reason, "%s: failed to parse JSON.", syntax[i].name);
+    return is_valid || reject(error, "%s: failed to parse JSON.", syntax[i].name);
 }
 
-static bool read_argument(struct subscription *s, const struct record_header *h, struct reason reason)
+static bool read_argument(struct subscription *s, const struct record_header *h, struct error *error)
 {
     enum subscription_argument i = 0;
     while (i < SUBSCRIPTION_ARGUMENTS && !message_header_has_name(h, syntax[i].name))
         i++;
     if (i == SUBSCRIPTION_ARGUMENTS || s->arguments[i] != NULL)
-        return reject(reason,
+        return reject(error,
                       "the argument '%.*s' is unknown or repeated; use the attributes of a subscription",
                       (int)(h->key_size < 64 ? h->key_size : 64), h->key);
     size_t limit = i == SUBSCRIPTION_FILTER ? FILTER_POLICY_BYTES_MAX : PLAIN_ARGUMENT_MAX;
     if (h->value_size == 0 || h->value_size > limit || memchr(h->value, 0, h->value_size) != NULL)
-        return reject(reason, "%s: must be text of 1 to %zu bytes.", syntax[i].name, limit);
+        return reject(error, "%s: must be text of 1 to %zu bytes.", syntax[i].name, limit);
     s->arguments[i] = memcpy(memory_zalloc(h->value_size + 1), h->value, h->value_size);
-    return check_value(s, i, reason);
+    return check_value(s, i, error);
 }
 
-static bool read_redrive_policy(struct subscription *s, struct reason reason)
+static bool read_redrive_policy(struct subscription *s, struct error *error)
 {
     if (s->arguments[SUBSCRIPTION_REDRIVE] == NULL)
         return true;
@@ -126,34 +121,34 @@ static bool read_redrive_policy(struct subscription *s, struct reason reason)
         s->dead_letter_queue = memory_strdup(arn + start);
     json_decref(policy);
     return s->dead_letter_queue != NULL ||
-           reject(reason, "RedrivePolicy: deadLetterTargetArn is an invalid arn");
+           reject(error, "RedrivePolicy: deadLetterTargetArn is an invalid arn");
 }
 
-static bool read_filter_policy(struct subscription *s, struct reason reason)
+static bool read_filter_policy(struct subscription *s, struct error *error)
 {
-    struct error error;
     const char *text = s->arguments[SUBSCRIPTION_FILTER];
     if (text == NULL)
         return true;
     enum filter_scope scope =
         has_value(s, SUBSCRIPTION_FILTER_SCOPE, "MessageBody") ? FILTER_BODY : FILTER_ATTRIBUTES;
-    s->filter = filter_policy_compile(text, strlen(text), scope, &error);
-    return s->filter != NULL || reject(reason, "FilterPolicy: %s", error_describe(&error));
+    s->filter = filter_policy_compile(text, strlen(text), scope, error);
+    if (s->filter == NULL)
+        error_wrap(error, "FilterPolicy");
+    return s->filter != NULL;
 }
 
-struct subscription *subscription_compile(const char *vhost, const struct binding_meta *binding, char *text,
-                                          size_t text_size)
+struct subscription *subscription_compile(const char *vhost, const struct binding_meta *binding,
+                                          struct error *error)
 {
-    const struct reason reason = {text, text_size};
     struct subscription *s = memory_alloc(sizeof *s);
     *s = (struct subscription){vhost, binding->source, .queue = binding->destination};
     bool is_valid = (!binding->to_exchange && binding->routing_key[0] == '\0' && s->queue[0] != '\0' &&
                      strlen(s->queue) <= QUEUE_NAME_MAX) ||
-                    reject(reason, "a binding of an " EXCHANGE_NOTIFICATION_NAME
-                                   " exchange needs a queue and an empty routing key");
+                    reject(error, "a binding of an " EXCHANGE_NOTIFICATION_NAME
+                                  " exchange needs a queue and an empty routing key");
     for (size_t i = 0; is_valid && i < binding->argument_count; i++)
-        is_valid = read_argument(s, &binding->arguments[i], reason);
-    if (!is_valid || !read_redrive_policy(s, reason) || !read_filter_policy(s, reason)) {
+        is_valid = read_argument(s, &binding->arguments[i], error);
+    if (!is_valid || !read_redrive_policy(s, error) || !read_filter_policy(s, error)) {
         subscription_destroy(s);
         return NULL;
     }

@@ -6,6 +6,7 @@
 #define CLUSTER_METADATA_QUEUES_SUBSCRIPTION_H
 
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "proto/error.h"
 #include "proto/queue/notification.h"
 
 enum { SUBSCRIPTION_ID_SIZE = 37 };
@@ -38,13 +39,13 @@ struct subscription {
     const char *protocol;                    /* "sqs", "http" or "https". */
     bool is_http, is_raw, is_pending;
     char *dead_letter_queue;      /* May be NULL. */
-    struct filter_policy *filter; /* Likewise. */
+    struct filter_policy *filter; /* NULL without a filter policy. */
 };
 
-/* Returns NULL, with the reason, if the binding is not a valid subscription. The result points to `vhost` and
- * to the binding's names. `reason` may be NULL if its size is 0. */
-struct subscription *subscription_compile(const char *vhost, const struct binding_meta *binding, char *reason,
-                                          size_t reason_size);
+/* Returns NULL and sets `error` if the binding is not a valid subscription. The result points to `vhost` and
+ * to the binding's names. */
+struct subscription *subscription_compile(const char *vhost, const struct binding_meta *binding,
+                                          struct error *error);
 void subscription_destroy(struct subscription *s); /* Accepts NULL. */
 /* Writes a UUID that depends only on the two names, so it survives an export. */
 void subscription_id(const char *topic, const char *queue, char id[SUBSCRIPTION_ID_SIZE]);

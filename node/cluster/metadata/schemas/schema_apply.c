@@ -5,14 +5,12 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 struct check {
     const struct metadata *m;
     const Flotilla__ChangeSchemas *change;
-    char *message;
-    size_t message_size;
+    struct error *error;                  /* May be NULL. */
     const struct schema_subject *subject; /* NULL if it is missing, or the change is global. */
     enum schema_mode mode;
 
@@ -22,14 +20,14 @@ struct check {
     struct schema_reference references[SCHEMA_REFERENCES_MAX];
 };
 
-__attribute__((format(printf, 3, 4))) static int reject(const struct check *c, int error, const char *format,
+__attribute__((format(printf, 3, 4))) static int reject(const struct check *c, int code, const char *format,
                                                         ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(c->message, c->message_size, format, arguments);
+    (void)error_vset(c->error, code, format, arguments);
     va_end(arguments);
-    return error;
+    return code;
 }
 
 static bool is_global(const Flotilla__ChangeSchemas *change)
@@ -40,8 +38,7 @@ static bool is_global(const Flotilla__ChangeSchemas *change)
 
 static int reject_at_limit(const struct check *c, enum limit_id id)
 {
-    return command_reject_at_limit(
-        &(struct command_check){.m = c->m, .message = c->message, .message_size = c->message_size}, id);
+    return command_reject_at_limit(&(struct command_check){.m = c->m, .error = c->error}, id);
 }
 
 static int check_space(const struct check *c, size_t added_bytes)
@@ -240,10 +237,9 @@ static int check_change(struct check *c)
     }
 }
 
-int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, char *message,
-                  size_t message_size)
+int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, struct error *error)
 {
-    struct check c = {.m = m, .change = change, .message = message, .message_size = message_size};
+    struct check c = {.m = m, .change = change, .error = error};
     return schemas_receipt(m, change->id) != NULL ? 0 : check_change(&c);
 }
 

@@ -2,7 +2,6 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
-#include <stdio.h>
 #include <string.h>
 
 /* ---- encoding ---- */
@@ -92,14 +91,13 @@ static bool is_within_limits(const Flotilla__SchemaRecord *record)
     return record->text.len <= SCHEMA_STORED_TEXT_MAX && record->n_references <= SCHEMA_REFERENCES_MAX;
 }
 
-int schema_check_size(const Flotilla__SchemaRecord *record, char *message, size_t message_size)
+int schema_check_size(const Flotilla__SchemaRecord *record, struct error *error)
 {
     if (record == NULL || is_within_limits(record))
         return 0;
-    (void)snprintf(message, message_size,
-                   "a schema is limited to %d bytes, and to %d references with names of %d bytes",
-                   SCHEMA_STORED_TEXT_MAX, SCHEMA_REFERENCES_MAX, SCHEMA_REFERENCE_NAME_MAX);
-    return ERR_TOO_LARGE;
+    return error_set(error, ERR_TOO_LARGE,
+                     "a schema is limited to %d bytes, and to %d references with names of %d bytes",
+                     SCHEMA_STORED_TEXT_MAX, SCHEMA_REFERENCES_MAX, SCHEMA_REFERENCE_NAME_MAX);
 }
 
 bool schema_decode(const Flotilla__SchemaRecord *record, struct schema_meta *schema,

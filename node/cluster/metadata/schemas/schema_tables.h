@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/arena.h"
+#include "proto/error.h"
 
 enum { SCHEMA_RECEIPTS_MAX = 256 };
 
@@ -57,17 +58,17 @@ const struct schema_receipt *schemas_receipt(const struct metadata *m, uint64_t 
 
 /* ---- schema_apply.c ---- */
 
-/* Returns what applying the change would return (cluster/operations/schema_changes.h), and explains an error. */
-int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, char *message,
-                  size_t message_size);
+/* Returns what applying the change would return (cluster/operations/schema_changes.h), and explains an error.
+ */
+int schemas_check(const struct metadata *m, const Flotilla__ChangeSchemas *change, struct error *error);
 
 /* ---- schema_records.c ---- */
 
 /* The results point into the first argument and into the arena, which must have no limit. */
 Flotilla__SchemaRecord *schema_encode(const struct schema_meta *schema, struct arena *arena);
 Flotilla__SchemasSnapshot *schemas_encode(const struct schema_tables *t, struct arena *arena);
-/* Returns 0, or ERR_TOO_LARGE with a message. */
-int schema_check_size(const Flotilla__SchemaRecord *record, char *message, size_t message_size);
+/* Returns 0 or ERR_TOO_LARGE. */
+int schema_check_size(const Flotilla__SchemaRecord *record, struct error *error);
 /* Fills `schema`, which then points into the other arguments. Returns false if the record is invalid. */
 bool schema_decode(const Flotilla__SchemaRecord *record, struct schema_meta *schema,
                    struct schema_reference references[SCHEMA_REFERENCES_MAX]);

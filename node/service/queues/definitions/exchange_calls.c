@@ -286,14 +286,14 @@ static int check_arguments(struct definition_op *op)
                        "the routing key of a binding of exchange '%s' is its weight, so it must be an "
                        "integer from 1 to %d",
                        b->source, BINDING_WEIGHT_MAX);
-    char reason[128];
+    struct error error;
     struct selector *selector = NULL;
-    int rc = binding_compile_filter(type, b, &selector, reason, sizeof(reason));
+    int rc = binding_compile_filter(type, b, &selector, &error);
     if (rc != 0)
-        return op_fail(op, rc, "invalid filter for exchange '%s': %s", b->source, reason);
-    if (type == EXCHANGE_SELECTOR &&
-        (rc = binding_compile_selector(b, &selector, reason, sizeof(reason))) != 0)
-        return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason);
+        return op_fail(op, rc, "invalid filter for exchange '%s': %s", b->source, error_describe(&error));
+    if (type == EXCHANGE_SELECTOR && (rc = binding_compile_selector(b, &selector, &error)) != 0)
+        return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source,
+                       error_describe(&error));
     if (type == EXCHANGE_NOTIFICATION && (rc = op_check_subscription(op, b)) != 0)
         return rc;
     uint64_t cost = binding_cost(type, b, selector);

@@ -7,7 +7,10 @@ struct subscription *subscription_check(const char *vhost, const struct binding_
                                         size_t reason_size)
 {
     struct delivery_policy policy;
-    struct subscription *s = subscription_compile(vhost, binding, reason, reason_size);
+    struct error error;
+    struct subscription *s = subscription_compile(vhost, binding, &error);
+    if (s == NULL)
+        snprintf(reason, reason_size, "%s", error_describe(&error));
     const char *text = s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL;
     if (text == NULL)
         return s;
