@@ -1,12 +1,8 @@
 /* Sends the changes of archive_changes.h to the controller. */
 #include "node/cluster/archive_changes.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/common/view.h"
 #include "node/cluster/metadata/metadata_tables.h"
-
-void cluster_declare_archive(struct cluster *c)
-{
-    c->has_archive = true;
-}
+#include "node/cluster/operations/pending.h"
 
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
                          void (*cb)(struct cluster_op *op))
@@ -20,7 +16,7 @@ void cluster_set_archive_at(struct cluster *c, struct cluster_op *op, const stru
     Flotilla__SetArchive body = FLOTILLA__SET_ARCHIVE__INIT;
     Flotilla__ArchiveRecord record;
     (void)archive_encode(wanted, &record);
-    record.revision = env_random(c->env) | 1;
+    record.revision = env_random(cluster_env(c)) | 1;
     body.expected_revision = wanted->revision;
     body.expected_version = version;
     body.record = &record;
@@ -34,7 +30,7 @@ void cluster_set_integrity(struct cluster *c, struct cluster_op *op, const struc
     Flotilla__ArchiveRecord record;
     body.record = archive_encode(wanted, &record);
     body.expected_revision = wanted->revision;
-    body.integrity_revision = env_random(c->env) | 1;
+    body.integrity_revision = env_random(cluster_env(c)) | 1;
     cluster_submit(c, op, METADATA_COMMAND(SET_ARCHIVE, .set_archive = &body), cb);
 }
 

@@ -7,8 +7,6 @@
 
 struct cluster;
 
-/* Declares that this node has the setting `archive`. A controller without it rejects remote storage. */
-void cluster_declare_archive(struct cluster *c);
 /* Replaces the state with a copy of `wanted`, under the rules of the operations in cluster.h. Fails with
  * ERR_CONFLICT unless the stored revision is still that of `wanted`. */
 void cluster_set_archive(struct cluster *c, struct cluster_op *op, const struct archive_meta *wanted,
@@ -27,7 +25,5 @@ void cluster_announce_cut(struct cluster *c, struct cluster_op *op, uint64_t id,
  */
 void cluster_change_clone(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeClone *change,
                           void (*cb)(struct cluster_op *op));
-/* Erases the files of the deleted Raft groups that run no replica, such as those of a canceled copy. */
-void cluster_erase_orphans(struct cluster *c);
 
 #endif

@@ -4,11 +4,16 @@
  * To catch up, the node requests the controller's version, which the controller confirms with ReadIndex. A
  * call may only use a request that was sent after it, so calls that arrive during a request share the next
  * one. */
-#include "node/cluster/internal.h"
+#include "node/cluster/catch_up.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/operations/queue_batches.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/routing/lease_state.h"
 #include "node/cluster/routing/peer_wait.h"
 #include "proto/error.h"
 #include "proto/schema/metadata.pb-c.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -30,7 +35,7 @@ static struct catch_up_waiter *add_waiter(struct cluster *c, struct list *list, 
 {
     struct catch_up_waiter *w = memory_zalloc(sizeof *w);
     w->cluster = c;
-    w->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
+    w->deadline_ns = env_now_ns(cluster_env(c)) + timeout_ms * NS_PER_MS;
     list_push(list, &w->node);
     cluster_wake(c);
     return w;
@@ -50,7 +55,7 @@ static void respond(struct cluster *c, struct rpc_call *call, uint64_t version)
     Flotilla__AwaitVersionResponse response = FLOTILLA__AWAIT_VERSION_RESPONSE__INIT;
     response.lease_holders = holders.ids;
     response.n_lease_holders = holders.count;
-    response.is_behind = metadata_version(c->metadata_log.metadata) < version;
+    response.is_behind = metadata_version(cluster_metadata(c)) < version;
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     id_set_close(&holders);
 }
@@ -82,8 +87,8 @@ static void complete_all(struct list *list, int status)
 
 void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
-    cluster_op_begin(op, c->env, cb);
-    add_waiter(c, &c->catch_up.unsent, CATCH_UP_TIMEOUT_MS)->op = op;
+    cluster_op_begin(op, cluster_env(c), cb);
+    add_waiter(c, &catch_up_of(c)->unsent, CATCH_UP_TIMEOUT_MS)->op = op;
     async_submitted(&op->async);
 }
 
@@ -92,12 +97,12 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
     struct cluster *c = data;
     Flotilla__AwaitVersionRequest *body =
         flotilla__await_version_request__unpack(NULL, request->header_size, request->header);
-    if (body == NULL || c->phase != CLUSTER_RUNNING) {
+    if (body == NULL || cluster_phase(c) != CLUSTER_RUNNING) {
         rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
-    } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
+    } else if (cluster_metadata_log(c)->has_failed || catch_up_of(c)->is_slow) {
         respond(c, call, body->version);
     } else {
-        struct catch_up_waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
+        struct catch_up_waiter *w = add_waiter(c, &catch_up_of(c)->applying, APPLY_WAIT_MS);
         w->call = call;
         w->version = body->version;
     }
@@ -110,20 +115,20 @@ static void on_version(void *data, int status, const Flotilla__ControllerRespons
     (void)uncertain;
     cluster_wake(c);
     if (status != 0 || response->error != 0) {
-        complete_all(&c->catch_up.sent, status == ERR_SHUTTING_DOWN ? status : ERR_TIMED_OUT);
+        complete_all(&catch_up_of(c)->sent, status == ERR_SHUTTING_DOWN ? status : ERR_TIMED_OUT);
         return;
     }
-    while (!list_empty(&c->catch_up.sent)) {
-        struct catch_up_waiter *w = first_waiter(&c->catch_up.sent);
+    while (!list_empty(&catch_up_of(c)->sent)) {
+        struct catch_up_waiter *w = first_waiter(&catch_up_of(c)->sent);
         w->version = response->version;
         list_remove(&w->node);
-        list_push(&c->catch_up.applying, &w->node);
+        list_push(&catch_up_of(c)->applying, &w->node);
     }
 }
 
 static void request_version(struct cluster *c)
 {
-    struct catch_up *u = &c->catch_up;
+    struct catch_up *u = catch_up_of(c);
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION;
     request.read_version = true;
@@ -133,27 +138,27 @@ static void request_version(struct cluster *c)
 
 bool cluster_definitions_are_complete(const struct cluster *c)
 {
-    return metadata_queues_version(c->metadata_log.metadata) == c->queues.reported_version &&
-           c->queues.changed_version <= c->queues.completed_version;
+    return metadata_queues_version(cluster_metadata(c)) == batches_of(c)->reported_version &&
+           batches_of(c)->changed_version <= routing_lease_of(c)->completed_version;
 }
 
 void cluster_complete_definitions(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
 {
-    struct catch_up_waiter *w = add_waiter(c, &c->catch_up.completing, CATCH_UP_TIMEOUT_MS);
-    cluster_op_begin(op, c->env, cb);
+    struct catch_up_waiter *w = add_waiter(c, &catch_up_of(c)->completing, CATCH_UP_TIMEOUT_MS);
+    cluster_op_begin(op, cluster_env(c), cb);
     w->op = op;
-    w->version = metadata_version(c->metadata_log.metadata);
+    w->version = metadata_version(cluster_metadata(c));
     async_submitted(&op->async);
 }
 
 static void check_completing(struct cluster *c)
 {
-    struct catch_up *u = &c->catch_up;
+    struct catch_up *u = catch_up_of(c);
     bool is_done = u->peers != NULL && peer_wait_is_done(u->peers);
     while (!list_empty(&u->completing)) {
         struct catch_up_waiter *w = first_waiter(&u->completing);
-        bool is_complete = w->version <= c->queues.completed_version;
-        if (!is_complete && w->deadline_ns > env_now_ns(c->env))
+        bool is_complete = w->version <= routing_lease_of(c)->completed_version;
+        if (!is_complete && w->deadline_ns > env_now_ns(cluster_env(c)))
             break;
         complete(w, is_complete ? 0 : ERR_TIMED_OUT);
     }
@@ -162,20 +167,20 @@ static void check_completing(struct cluster *c)
         u->peers = NULL;
     }
     if (u->peers == NULL && !list_empty(&u->completing)) {
-        u->peers = peer_wait_start(c, metadata_version(c->metadata_log.metadata));
+        u->peers = peer_wait_start(c, metadata_version(cluster_metadata(c)));
         cluster_wake(c); /* Without peers, the wait is done already. */
     }
 }
 
 static void on_deadline(struct env_timer *timer)
 {
-    cluster_wake(container_of(timer, struct cluster, catch_up.timer));
+    cluster_wake(container_of(timer, struct catch_up, timer)->cluster);
 }
 
 void catch_up_step(struct cluster *c)
 {
-    struct catch_up *u = &c->catch_up;
-    uint64_t now = env_now_ns(c->env), version = metadata_version(c->metadata_log.metadata);
+    struct catch_up *u = catch_up_of(c);
+    uint64_t now = env_now_ns(cluster_env(c)), version = metadata_version(cluster_metadata(c));
     uint64_t deadline_ns = UINT64_MAX;
     u->is_slow &= routing_lease_is_behind(c);
     /* No callback adds a waiter to `applying`. */
@@ -189,7 +194,7 @@ void catch_up_step(struct cluster *c)
             deadline_ns = w->deadline_ns;
     }
     if (deadline_ns != UINT64_MAX)
-        env_timer_start(c->env, &u->timer, deadline_ns - now, on_deadline);
+        env_timer_start(cluster_env(c), &u->timer, deadline_ns - now, on_deadline);
     check_completing(c);
     while (!list_empty(&u->unsent) && first_waiter(&u->unsent)->deadline_ns <= now)
         complete(first_waiter(&u->unsent), ERR_TIMED_OUT);
@@ -207,9 +212,9 @@ void catch_up_init(struct catch_up *u)
 
 void catch_up_close(struct cluster *c)
 {
-    complete_all(&c->catch_up.applying, ERR_SHUTTING_DOWN);
-    complete_all(&c->catch_up.unsent, ERR_SHUTTING_DOWN);
-    complete_all(&c->catch_up.completing, ERR_SHUTTING_DOWN);
-    peer_wait_release(c->catch_up.peers);
-    env_timer_stop(c->env, &c->catch_up.timer);
+    complete_all(&catch_up_of(c)->applying, ERR_SHUTTING_DOWN);
+    complete_all(&catch_up_of(c)->unsent, ERR_SHUTTING_DOWN);
+    complete_all(&catch_up_of(c)->completing, ERR_SHUTTING_DOWN);
+    peer_wait_release(catch_up_of(c)->peers);
+    env_timer_stop(cluster_env(c), &catch_up_of(c)->timer);
 }

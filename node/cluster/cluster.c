@@ -1,11 +1,39 @@
-/* Starts and closes the cluster object, and implements the queries that need only local state. */
+/* Allocates the state of all modules, and starts, steps and closes them in order. */
+#include "node/cluster/cluster.h"
+
 #include "node/base/assert.h"
+#include "node/cluster/access_state.h"
+#include "node/cluster/balancer/life_cycle.h"
+#include "node/cluster/catch_up.h"
+#include "node/cluster/clock/clock.h"
+#include "node/cluster/cluster_metrics.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/controller/controller.h"
+#include "node/cluster/controller/metadata_members.h"
+#include "node/cluster/controller/producer_ids.h"
 #include "node/cluster/controller/replica_counts.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/membership.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/record.h"
+#include "node/cluster/nodes/cores.h"
 #include "node/cluster/nodes/join.h"
+#include "node/cluster/nodes/metadata_copy.h"
+#include "node/cluster/operations/pending.h"
+#include "node/cluster/operations/queue_batches.h"
+#include "node/cluster/outage.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/queue_changes.h"
+#include "node/cluster/readiness.h"
+#include "node/cluster/recovery/loss_tracking.h"
 #include "node/cluster/recovery/recovery.h"
-#include "node/consensus/election/suspicion.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/replicas/replica_mover.h"
+#include "node/cluster/role/role_state.h"
+#include "node/cluster/routing/lease_state.h"
+#include "node/cluster/secrets_state.h"
+#include "node/cluster/served_stopwatch.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "node/consensus/image.h"
 #include "node/env/limit_usage.h"
 #include "node/rpc/cluster_level.h"
@@ -15,6 +43,56 @@
 #include <stdlib.h>
 #include <string.h>
 
+struct instance {
+    struct cluster cluster;
+    Flotilla__NodeRecord *self_storage; /* Owns the strings of cluster.self. */
+    struct error start_error;
+    void (*started)(void *data, int status, const char *message);
+    bool is_closing_cleanly;
+    void (*closed)(void *data);
+    void *closed_data;
+
+    /* What cluster.parts points to. The clock, the balancer and the metrics allocate their own state. */
+    struct peer_table peers;
+    struct slow_disk slow_disk;
+    struct forwarder forwarder;
+    struct loss_report loss_report;
+    struct pending_losses pending_losses;
+    struct replica_losses replica_losses;
+    struct recoveries recoveries;
+    struct reconciler reconciler;
+    struct replica_mover mover;
+    struct known_leadership leadership;
+    struct role_state role_state;
+    struct routing_lease routing_lease;
+    struct operations operations;
+    struct queue_batches batches;
+    struct prepared_level prepared;
+    struct upgrades upgrades;
+    struct joins joins;
+    struct cores own_cores;
+    struct metadata_copy metadata_copy;
+    struct controller controller_state;
+    struct id_range id_range;
+    struct metadata_members metadata_members;
+    struct departures departures;
+    struct membership membership;
+    struct access_state access_state;
+    struct cluster_secrets secrets_state;
+    struct catch_up catch_up;
+    struct readiness readiness;
+    struct problem_cache problem_cache;
+    struct outage outage;
+    struct served_stopwatch stopwatch;
+};
+
+static struct instance *instance_of(struct cluster *c)
+{
+    return container_of(c, struct instance, cluster);
+}
+
+static void close_metadata_log(struct cluster *c);
+
 /* ---- deferred work, run once per loop iteration ---- */
 
 static void run_steps(struct env_task *task)
@@ -23,7 +101,7 @@ static void run_steps(struct env_task *task)
     if (c->is_opening || c->phase == CLUSTER_CLOSED) {
         return;
     }
-    if (c->phase == CLUSTER_CLOSING && (c->prepared.is_writing || c->tracking.is_saving)) {
+    if (c->phase == CLUSTER_CLOSING && (prepared_of(c)->is_writing || peers_of(c)->is_saving)) {
         return;
     }
     if (c->phase == CLUSTER_RUNNING) {
@@ -53,16 +131,17 @@ static void run_steps(struct env_task *task)
         readiness_step(c);
         outage_step(c);
     }
-    reconciler_run(c);
+
+    if (c->phase != CLUSTER_CLOSING) {
+        reconciler_run(c);
+    } else if (reconciler_close_step(c)) {
+        close_metadata_log(c);
+    }
+
     if (c->phase == CLUSTER_RUNNING) {
         replica_mover_step(c);
         cores_step(c);
     }
-}
-
-void cluster_wake(struct cluster *c)
-{
-    env_defer(c->env, &c->step_task, run_steps);
 }
 
 static void on_metadata_changed(void *data)
@@ -86,65 +165,124 @@ static char *copy_text(const char *text)
 
 static void copy_self(struct cluster *c, const Flotilla__NodeRecord *self)
 {
-    c->self_storage = definition_copy(&self->base);
-    c->self = *c->self_storage;
+    instance_of(c)->self_storage = definition_copy(&self->base);
+    c->self = *instance_of(c)->self_storage;
     c->self.cores = core_of_node(self->id) != 0 ? 0 : self->cores > 1 ? self->cores : 1;
     c->options.self = &c->self;
+}
+
+static void connect_parts(struct instance *i)
+{
+    struct cluster *c = &i->cluster;
+    c->parts = (struct cluster_parts){
+        .peers = &i->peers,
+        .slow_disk = &i->slow_disk,
+        .forwarder = &i->forwarder,
+        .loss_report = &i->loss_report,
+        .pending_losses = &i->pending_losses,
+        .replica_losses = &i->replica_losses,
+        .recoveries = &i->recoveries,
+        .reconciler = &i->reconciler,
+        .mover = &i->mover,
+        .leadership = &i->leadership,
+        .role_state = &i->role_state,
+        .routing_lease = &i->routing_lease,
+        .operations = &i->operations,
+        .batches = &i->batches,
+        .prepared = &i->prepared,
+        .upgrades = &i->upgrades,
+        .joins = &i->joins,
+        .own_cores = &i->own_cores,
+        .metadata_copy = &i->metadata_copy,
+        .controller_state = &i->controller_state,
+        .id_range = &i->id_range,
+        .metadata_members = &i->metadata_members,
+        .departures = &i->departures,
+        .membership = &i->membership,
+        .access_state = &i->access_state,
+        .secrets_state = &i->secrets_state,
+        .catch_up = &i->catch_up,
+        .readiness = &i->readiness,
+        .problem_cache = &i->problem_cache,
+        .outage = &i->outage,
+        .stopwatch = &i->stopwatch,
+    };
+
+    /* The callbacks of these modules' timers and requests need the cluster. */
+    i->peers.cluster = c;
+    i->slow_disk.cluster = c;
+    i->loss_report.cluster = c;
+    i->pending_losses.cluster = c;
+    i->replica_losses.cluster = c;
+    i->mover.cluster = c;
+    i->leadership.cluster = c;
+    i->routing_lease.cluster = c;
+    i->batches.cluster = c;
+    i->prepared.cluster = c;
+    i->metadata_copy.cluster = c;
+    i->access_state.cluster = c;
+    i->catch_up.cluster = c;
+    i->outage.cluster = c;
+    i->stopwatch.cluster = c;
 }
 
 static struct cluster *create(const struct cluster_options *options,
                               void (*started)(void *data, int status, const char *message))
 {
-    struct cluster *c = memory_zalloc(sizeof *c);
+    struct instance *i = memory_zalloc(sizeof *i);
+    struct cluster *c = &i->cluster;
+    connect_parts(i);
+    c->run_steps = run_steps;
     c->options = *options;
     c->options.peers = NULL;
     c->options.addresses = NULL;
     c->options.joins = options->joins || core_of_node(options->self->id) != 0;
     c->env = options->env;
     c->logger = options->logger;
-    c->started = started;
+    i->started = started;
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
-    list_init(&c->requests);
-    list_init(&c->operations);
-    list_init(&c->upgrades);
-    list_init(&c->recoveries);
-    list_init(&c->controller.placing);
-    list_init(&c->leadership.transfers);
-    reconciler_init(&c->reconciler);
-    replica_mover_init(&c->mover);
-    c->replica_counts = replica_counts_create();
-    ids_init(&c->ids);
+
+    i->pending_losses.recorded = reconciler_note_loss_recorded;
+    list_init(&operations_of(c)->pending);
+    list_init(&upgrades_of(c)->running);
+    list_init(&recoveries_of(c)->running);
+    list_init(&controller_state_of(c)->placing);
+    list_init(&leadership_of(c)->transfers);
+    reconciler_init(reconciler_of(c));
+    replica_mover_init(mover_of(c));
+    controller_state_of(c)->replica_counts = replica_counts_create();
+    ids_init(id_range_of(c));
     queue_batches_init(c);
-    fair_pool_init(&c->placing_attempts, c->env, options->metrics, LIMIT_CONTROLLER_REQUESTS);
-    catch_up_init(&c->catch_up);
-    routing_lease_init(&c->lease);
-    clock_create(c, options);
+    requests_init(c, (struct local_controller){controller_serve, controller_needs_placement});
+    catch_up_init(catch_up_of(c));
+    routing_lease_init(routing_lease_of(c));
+    c->parts.clock = clock_create(c, options);
     return c;
 }
 
 static void destroy(struct cluster *c)
 {
     peers_close(c);
-    fair_pool_close(&c->queues.waiting_bytes);
-    fair_pool_close(&c->placing_attempts);
-    explicit_bzero(&c->secrets.keys, sizeof c->secrets.keys);
-    definition_free(c->self_storage);
+    fair_pool_close(&batches_of(c)->waiting_bytes);
+    fair_pool_close(&forwarder_of(c)->placing_attempts);
+    explicit_bzero(&secrets_state_of(c)->keys, sizeof secrets_state_of(c)->keys);
+    definition_free(instance_of(c)->self_storage);
     free(c->id);
-    free(c->clock);
-    replica_counts_destroy(c->replica_counts);
+    free(c->parts.clock);
+    replica_counts_destroy(controller_state_of(c)->replica_counts);
     if (c->metadata_log.metadata != NULL) {
         metadata_log_release(&c->metadata_log);
     }
-    free(c);
+    free(instance_of(c));
 }
 
 static void on_metadata_opened(void *data, int status, const char *message)
 {
     struct cluster *c = data;
     c->is_opening = false;
-    if (status == 0 && (status = peers_check_founders(c)) != 0) {
-        message = c->start_message;
+    if (status == 0 && (status = peers_check_founders(c, &instance_of(c)->start_error)) != 0) {
+        message = error_describe(&instance_of(c)->start_error);
     }
     if (c->phase == CLUSTER_CLOSING) {
         cluster_wake(c);
@@ -155,17 +293,18 @@ static void on_metadata_opened(void *data, int status, const char *message)
         loss_report_start(c);
         role_start(c);
         leadership_start(c);
-        slow_disk_start(c);
+        slow_disk_start(c, leadership_request_check);
         served_time_start(c);
         cluster_wake(c);
     }
-    c->started(c->options.data, status, message);
+    instance_of(c)->started(c->options.data, status, message);
 }
 
 static void on_start_failed(struct env_task *task)
 {
     struct cluster *c = container_of(task, struct cluster, step_task);
-    c->started(c->options.data, c->start_status, c->start_message);
+    const struct instance *i = instance_of(c);
+    i->started(c->options.data, i->start_error.code, error_describe(&i->start_error));
 }
 
 /* Returns true if the cluster is new and this node has the lowest id. That node campaigns immediately, so a
@@ -174,7 +313,7 @@ static bool should_campaign_first(const struct cluster *c)
 {
     struct journal_group state;
     journal_get(c->options.journal, METADATA_GROUP_ID, &state);
-    return state.term == 0 && !c->tracking.has_book && c->peers[0].id == c->self.id;
+    return state.term == 0 && !peers_of(c)->has_book && peers_of(c)->entries[0].id == c->self.id;
 }
 
 static int open_metadata_log(struct cluster *c)
@@ -184,9 +323,9 @@ static int open_metadata_log(struct cluster *c)
         .logger = c->logger,
         .consensus = c->options.consensus,
         .data_dir = c->options.data_dir,
-        .voters = c->tracking.voters.ids,
-        .voter_count = c->tracking.voters.count,
-        .joins = c->tracking.has_book,
+        .voters = peers_of(c)->voters.ids,
+        .voter_count = peers_of(c)->voters.count,
+        .joins = peers_of(c)->has_book,
         .campaign_immediately = should_campaign_first(c),
         .joined = on_metadata_joined,
         .changed = on_metadata_changed,
@@ -211,8 +350,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
                   void (*started)(void *data, int status, const char *message))
 {
     struct cluster *c = create(options, started);
-    c->start_status = peers_start(c, options);
-    if (c->start_status != 0) {
+    if (peers_start(c, options, clock_save, &instance_of(c)->start_error) != 0) {
         c->phase = CLUSTER_STOPPED;
         env_defer(c->env, &c->step_task, on_start_failed);
         *cluster = c;
@@ -228,8 +366,8 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
     c->is_opening = true;
     register_with_rpc(c);
     clock_start(c);
-    cluster_metrics_add(c);
-    balancer_start(c);
+    c->parts.metrics = cluster_metrics_add(c);
+    c->parts.balancer = balancer_start(c);
     *cluster = c;
     return 0;
 }
@@ -239,8 +377,8 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
 static void on_closed(struct env_task *task)
 {
     struct cluster *c = container_of(task, struct cluster, step_task);
-    void (*closed)(void *data) = c->closed;
-    void *data = c->closed_data;
+    void (*closed)(void *data) = instance_of(c)->closed;
+    void *data = instance_of(c)->closed_data;
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_RECOVERY, NULL, NULL);
@@ -261,22 +399,22 @@ static void on_metadata_closed(void *data)
     env_defer(c->env, &c->step_task, on_closed);
 }
 
-void cluster_replicas_closed(struct cluster *c)
+static void close_metadata_log(struct cluster *c)
 {
     c->phase = CLUSTER_CLOSED;
     if (!metadata_log_is_open(&c->metadata_log)) {
         on_metadata_closed(c);
         return;
     }
-    metadata_log_close(&c->metadata_log, c->close_clean, on_metadata_closed, c);
+    metadata_log_close(&c->metadata_log, instance_of(c)->is_closing_cleanly, on_metadata_closed, c);
 }
 
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data)
 {
     ASSERT(c->phase != CLUSTER_CLOSING);
-    c->close_clean = clean;
-    c->closed = closed;
-    c->closed_data = data;
+    instance_of(c)->is_closing_cleanly = clean;
+    instance_of(c)->closed = closed;
+    instance_of(c)->closed_data = data;
     c->phase = CLUSTER_CLOSING;
     clock_stop(c);
     slow_disk_stop(c);
@@ -286,11 +424,12 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     leadership_stop(c);
     replica_mover_stop(c);
     prepared_level_stop(c);
-    peers_stop(c);
+    peers_stop(c, clean);
     upgrades_close(c);
     recoveries_close(c);
     controller_close(c);
     balancer_close(c);
+    c->parts.balancer = NULL;
     known_losses_close(c);
     requests_close(c);
     operations_close(c);
@@ -299,123 +438,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     routing_lease_close(c);
     ids_close(c);
     cluster_metrics_remove(c);
+    c->parts.metrics = NULL;
     env_task_stop(c->env, &c->step_task);
     cluster_wake(c);
-}
-
-/* ---- events ---- */
-
-void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
-{
-    (void)node_id;
-    (void)term;
-    leadership_note_change(c, raft_group_id);
-    cluster_wake(c);
-}
-
-/* ---- queries ---- */
-
-const struct metadata *cluster_metadata(const struct cluster *c)
-{
-    return c->metadata_log.metadata;
-}
-
-bool cluster_metadata_has_room(struct cluster *c, size_t bytes)
-{
-    return metadata_space_has_room(&c->metadata_log.space, c->metadata_log.metadata, bytes,
-                                   env_now_ns(c->env));
-}
-
-const char *cluster_id(const struct cluster *c)
-{
-    return c->id;
-}
-
-const Flotilla__NodeRecord *cluster_self_node(const struct cluster *c)
-{
-    return &c->self;
-}
-
-uint32_t cluster_self(const struct cluster *c)
-{
-    return c->self.id;
-}
-
-uint32_t cluster_controller(const struct cluster *c)
-{
-    return consensus_leader_of(c->options.consensus, METADATA_GROUP_ID, NULL);
-}
-
-uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch)
-{
-    uint64_t term = 0;
-    uint32_t leader = consensus_leader_of(c->options.consensus, raft_group_id, &term);
-    if (leader_epoch != NULL) {
-        *leader_epoch = (int32_t)term;
-    }
-    return leader;
-}
-
-bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
-{
-    return node_id == c->self.id || (node_id != 0 && rpc_peer_is_up(c->options.rpc, node_id));
-}
-
-bool cluster_host_alive(const struct cluster *c, uint32_t host_id)
-{
-    for (uint32_t core = metadata_core_count(cluster_metadata(c), host_id); core > 1; core--) {
-        if (cluster_node_alive(c, node_id_of(host_id, core - 1))) {
-            return true;
-        }
-    }
-    return cluster_node_alive(c, host_id);
-}
-
-/* Returns true if the controller is known to reach the node. It publishes that for voters only. */
-static bool follows_controller(const struct cluster *c, uint32_t node_id)
-{
-    return consensus_in_sync(c->options.consensus, METADATA_GROUP_ID, node_id) ||
-           (c->metadata_log.is_ready && raft_group_replica_in_sync(c->metadata_log.group, node_id));
-}
-
-bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
-{
-    const struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (cluster_node_alive(c, node_id) || !cluster_metadata_current(c) || follows_controller(c, node_id)) {
-        return false;
-    }
-    return peer == NULL || env_now_ns(c->env) - peer->lost_ns >= for_ns;
-}
-
-bool cluster_node_silent_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
-{
-    const struct rpc *rpc = c->options.rpc;
-    uint64_t silence_ms = rpc_peer_is_silent(rpc, node_id)
-                              ? env_now_ms(c->env) - rpc_peer_received_ms(rpc, node_id)
-                              : suspicion_reported_silence_ms(c->options.consensus, node_id);
-    return silence_ms > 0 && silence_ms >= for_ns / NS_PER_MS && cluster_metadata_current(c) &&
-           !follows_controller(c, node_id);
-}
-
-unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
-                         uint32_t ids[PARTITION_NODES_MAX])
-{
-    unsigned count = 0;
-    if (!cluster_node_alive(c, cluster_leader(c, partition->raft_group_id, NULL))) {
-        return 0;
-    }
-    for (unsigned i = 0; i < partition->replica_count; i++) {
-        uint32_t id = partition->replicas[i];
-        if (cluster_node_alive(c, id) &&
-            consensus_in_sync(c->options.consensus, partition->raft_group_id, id)) {
-            ids[count++] = id;
-        }
-    }
-    return count;
-}
-
-bool cluster_node_draining(const struct cluster *c, uint32_t node_id)
-{
-    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, node_id);
-    return node != NULL && (node->draining || node->state == NODE_LEAVING);
 }

@@ -1,10 +1,16 @@
 /* Exports the cluster's metrics to /metrics. Gauges are computed at scrape time. */
+#include "node/cluster/cluster_metrics.h"
 #include "node/base/assert.h"
+#include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/controller_request.h"
-#include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/readiness.h"
+#include "node/cluster/recovery/recovery.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/upgrade/feature_levels.h"
 #include "node/env/limit_usage.h"
 #include <stdlib.h>
 
@@ -17,7 +23,7 @@ struct gauge_entry {
 static double read_is_controller(void *data)
 {
     const struct cluster *c = data;
-    return c->metadata_log.is_ready ? 1 : 0;
+    return cluster_metadata_log(c)->is_ready ? 1 : 0;
 }
 
 static double read_controller(void *data)
@@ -28,19 +34,20 @@ static double read_controller(void *data)
 static double read_version(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_version(c->metadata_log.metadata);
+    return (double)metadata_version(cluster_metadata(c));
 }
 
 static double read_metadata_bytes(void *data)
 {
     const struct cluster *c = data;
-    return (double)(c->metadata_log.space.measured_bytes + c->metadata_log.space.applied_bytes);
+    return (double)(cluster_metadata_log(c)->space.measured_bytes +
+                    cluster_metadata_log(c)->space.applied_bytes);
 }
 
 static double read_feature_level(void *data)
 {
     const struct cluster *c = data;
-    return metadata_feature_level(c->metadata_log.metadata);
+    return metadata_feature_level(cluster_metadata(c));
 }
 
 static double read_feature_level_available(void *data)
@@ -51,13 +58,13 @@ static double read_feature_level_available(void *data)
 static double read_feature_level_supported(void *data)
 {
     const struct cluster *c = data;
-    return c->self.max_feature_level;
+    return cluster_self_node(c)->max_feature_level;
 }
 
 static double read_nodes(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_host_count(c->metadata_log.metadata);
+    return (double)metadata_host_count(cluster_metadata(c));
 }
 
 struct alive_count {
@@ -75,7 +82,7 @@ static double read_nodes_alive(void *data)
 {
     const struct cluster *c = data;
     struct alive_count count = {.cluster = c};
-    metadata_each_host(c->metadata_log.metadata, count_alive, &count);
+    metadata_each_host(cluster_metadata(c), count_alive, &count);
     return count.alive;
 }
 
@@ -98,7 +105,7 @@ static void count_role(void *data, const Flotilla__NodeRecord *node)
 static struct role_count count_roles(const struct cluster *c)
 {
     struct role_count count = {.cluster = c};
-    metadata_each_host(c->metadata_log.metadata, count_role, &count);
+    metadata_each_host(cluster_metadata(c), count_role, &count);
     return count;
 }
 
@@ -165,13 +172,13 @@ static double read_bindings(void *data)
 static double read_topics(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_topic_count(c->metadata_log.metadata);
+    return (double)metadata_topic_count(cluster_metadata(c));
 }
 
 static double read_partitions(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_partition_count(c->metadata_log.metadata);
+    return (double)metadata_partition_count(cluster_metadata(c));
 }
 
 struct leaderless_count {
@@ -192,14 +199,14 @@ static double read_leaderless(void *data)
 {
     const struct cluster *c = data;
     struct leaderless_count count = {.cluster = c};
-    metadata_each_stored_topic(c->metadata_log.metadata, count_leaderless, &count);
+    metadata_each_stored_topic(cluster_metadata(c), count_leaderless, &count);
     return count.leaderless;
 }
 
 static double count_replicas(const struct cluster *c, enum replica_state state)
 {
     unsigned count = 0;
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         count += r->state == state ? 1 : 0;
     }
     return count;
@@ -228,7 +235,7 @@ static double read_replicas_disk_full(void *data)
 static double read_replica_capacity(void *data)
 {
     const struct cluster *c = data;
-    return c->self.replica_capacity;
+    return cluster_self_node(c)->replica_capacity;
 }
 
 static double read_replicas_contradicted(void *data)
@@ -245,7 +252,7 @@ static double read_bootstrap_waiting(void *data)
 static double read_transfers_in_flight(void *data)
 {
     const struct cluster *c = data;
-    return c->leadership.transfer_count;
+    return leadership_of(c)->transfer_count;
 }
 
 static double read_clock_offset(void *data)
@@ -266,13 +273,13 @@ static double read_clock_trusted(void *data)
 static double read_disk_slow(void *data)
 {
     const struct cluster *c = data;
-    return c->disk.check.is_slow ? 1 : 0;
+    return slow_disk_of(c)->check.is_slow ? 1 : 0;
 }
 
 static double read_disk_latency(void *data)
 {
     const struct cluster *c = data;
-    return (double)c->disk.latency_us / 1e6;
+    return (double)slow_disk_of(c)->latency_us / 1e6;
 }
 
 static const struct gauge_entry gauges[] = {
@@ -349,7 +356,7 @@ struct cluster_metrics {
 static uint64_t read_usage(const void *data, enum limit_id id)
 {
     const struct cluster *c = data;
-    const struct metadata_log *log = &c->metadata_log;
+    const struct metadata_log *log = cluster_metadata_log(c);
     if (id == LIMIT_METADATA_BYTES)
         return log->space.measured_bytes + log->space.applied_bytes;
     return id == LIMIT_TOPIC_LABEL_BYTES ? plan_label_bytes(log->metadata)
@@ -363,45 +370,48 @@ static void watch_limits(struct cluster *c)
            limit_value(NULL, LIMIT_CORES) == CLUSTER_NODES_MAX &&
            limit_value(NULL, LIMIT_PARTITIONS) == CLUSTER_PARTITIONS_MAX);
     for (enum limit_id id = LIMIT_METADATA_BYTES; id <= LIMIT_TOPIC_LABEL_BYTES; id++)
-        limit_watch(c->env, id, read_usage, c);
+        limit_watch(cluster_env(c), id, read_usage, c);
 }
 
-void cluster_metrics_add(struct cluster *c)
+struct cluster_metrics *cluster_metrics_add(struct cluster *c)
 {
-    struct metrics *registry = c->options.metrics;
+    struct metrics *registry = cluster_options(c)->metrics;
     if (registry == NULL) {
-        return;
+        return NULL;
     }
     watch_limits(c);
-    c->metrics = memory_zalloc(sizeof *c->metrics);
+    struct cluster_metrics *metrics = memory_zalloc(sizeof *metrics);
     for (size_t i = 0; i < GAUGES; i++) {
-        metrics_add_gauge(registry, &c->metrics->gauges[i], gauges[i].name, gauges[i].help, "",
-                          gauges[i].read, c);
+        metrics_add_gauge(registry, &metrics->gauges[i], gauges[i].name, gauges[i].help, "", gauges[i].read,
+                          c);
     }
-    metrics_add_counter(registry, &c->metrics->transfers, "flotilla_leadership_transfers_total",
-                        "Leadership transfers that this node started", "", &c->leadership.transfers_total);
-    metrics_add_counter(registry, &c->metrics->transfers_failed, "flotilla_leadership_transfers_failed_total",
-                        "Leadership transfers that failed", "", &c->leadership.transfers_failed_total);
-    metrics_add_counter(registry, &c->metrics->joins, "flotilla_joins_total",
+    metrics_add_counter(registry, &metrics->transfers, "flotilla_leadership_transfers_total",
+                        "Leadership transfers that this node started", "",
+                        &leadership_of(c)->transfers_total);
+    metrics_add_counter(registry, &metrics->transfers_failed, "flotilla_leadership_transfers_failed_total",
+                        "Leadership transfers that failed", "", &leadership_of(c)->transfers_failed_total);
+    metrics_add_counter(registry, &metrics->joins, "flotilla_joins_total",
                         "Nodes that this node admitted as the controller, new or with an empty disk", "",
-                        &c->controller.joins_total);
-    metrics_add_counter(registry, &c->metrics->recoveries, "flotilla_recoveries_total",
-                        "Recoveries from a lost majority that this node completed", "", &c->recoveries_total);
+                        &controller_state_of(c)->joins_total);
+    metrics_add_counter(registry, &metrics->recoveries, "flotilla_recoveries_total",
+                        "Recoveries from a lost majority that this node completed", "",
+                        &recoveries_of(c)->total);
+    return metrics;
 }
 
 void cluster_metrics_remove(struct cluster *c)
 {
-    if (c->metrics == NULL) {
+    struct cluster_metrics *metrics = cluster_parts(c)->metrics;
+    if (metrics == NULL) {
         return;
     }
     for (size_t i = 0; i < GAUGES; i++) {
-        metrics_remove(&c->metrics->gauges[i]);
+        metrics_remove(&metrics->gauges[i]);
     }
-    metrics_remove(&c->metrics->transfers);
-    metrics_remove(&c->metrics->transfers_failed);
-    metrics_remove(&c->metrics->joins);
-    metrics_remove(&c->metrics->recoveries);
-    limit_unwatch(c->env, c);
-    free(c->metrics);
-    c->metrics = NULL;
+    metrics_remove(&metrics->transfers);
+    metrics_remove(&metrics->transfers_failed);
+    metrics_remove(&metrics->joins);
+    metrics_remove(&metrics->recoveries);
+    limit_unwatch(cluster_env(c), c);
+    free(metrics);
 }

@@ -1,9 +1,14 @@
 /* Keeps this node's record in the metadata (addresses, ports, rack, software version) up to date. Also
  * decides when the metadata is complete enough to be shown to clients. */
-#include "node/cluster/internal.h"
+#include "node/cluster/membership.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/record.h"
+#include "node/cluster/peers/peers.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
 /* Maximum time to wait for a connected peer's first registration before this node starts serving clients. */
@@ -11,8 +16,8 @@ static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static Flotilla__NodeRecord own_record(const struct cluster *c)
 {
-    Flotilla__NodeRecord record = c->self;
-    if (env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED) && record.n_listeners > 2) {
+    Flotilla__NodeRecord record = *cluster_self_node(c);
+    if (env_sabotaged(cluster_env(c), SABOTAGE_LISTENERS_UNPUBLISHED) && record.n_listeners > 2) {
         record.n_listeners = 2;
     }
     return record;
@@ -20,8 +25,8 @@ static Flotilla__NodeRecord own_record(const struct cluster *c)
 
 static bool is_registered(const struct cluster *c)
 {
-    const struct metadata *m = c->metadata_log.metadata;
-    const Flotilla__NodeRecord *node = metadata_node(m, c->self.id);
+    const struct metadata *m = cluster_metadata(c);
+    const Flotilla__NodeRecord *node = metadata_node(m, cluster_self(c));
     if (node == NULL) {
         return false;
     }
@@ -33,16 +38,16 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 {
     (void)uncertain;
     struct cluster *c = data;
-    c->membership.is_registering = false;
+    membership_of(c)->is_registering = false;
     if (status == 0 && response->error == 0) {
-        c->membership.version = response->version;
+        membership_of(c)->version = response->version;
         return;
     }
     int error = status != 0 ? status : response->error;
     char reason[256];
-    c->membership.not_before_ns = env_now_ns(c->env) + retry_pause_ns;
+    membership_of(c)->not_before_ns = env_now_ns(cluster_env(c)) + retry_pause_ns;
     if (error != ERR_SHUTTING_DOWN) {
-        LOG(c->logger, LOG_WARN, "cannot register this node, will try again", "error=%s reason=%s",
+        LOG(cluster_logger(c), LOG_WARN, "cannot register this node, will try again", "error=%s reason=%s",
             error_name(error),
             logger_quote(reason, sizeof reason, status == 0 ? response->message : error_text(error)));
     }
@@ -50,7 +55,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 static bool has_own_address(const struct cluster *c)
 {
-    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, c->self.id);
+    const Flotilla__NodeRecord *node = metadata_node(cluster_metadata(c), cluster_self(c));
     const Flotilla__NodeRecord own = own_record(c);
     for (size_t i = 0; node != NULL && i < own.n_listeners; i++) {
         if (own.listeners[i]->redirects &&
@@ -65,42 +70,31 @@ static bool has_own_address(const struct cluster *c)
  * where the nodes register one at a time. */
 static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
 {
-    const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, peer->id);
+    const Flotilla__NodeRecord *node = metadata_node(cluster_metadata(c), peer->id);
     return core_of_node(peer->id) == 0 && (node == NULL || !node_has_registered(node)) &&
-           peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
+           peer->up_since_ns != 0 && env_now_ns(cluster_env(c)) - peer->up_since_ns < first_registration_ns;
 }
 
 void membership_check_loaded(struct cluster *c)
 {
-    if (c->membership.is_loaded || !cluster_metadata_current(c) || !has_own_address(c) ||
+    if (cluster_metadata_loaded(c) || !cluster_metadata_current(c) || !has_own_address(c) ||
         !cluster_clock_trusted(c)) {
         return;
     }
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        if (awaits_registration(c, &c->peers[i])) {
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        if (awaits_registration(c, &peers_of(c)->entries[i])) {
             return;
         }
     }
-    c->membership.is_loaded = true;
-    c->membership.first_new_group_id = metadata_next_group_id(c->metadata_log.metadata);
-}
-
-bool cluster_metadata_loaded(const struct cluster *c)
-{
-    return c->membership.is_loaded;
-}
-
-bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition)
-{
-    return c->membership.is_loaded && partition->raft_group_id >= c->membership.first_new_group_id;
+    cluster_set_metadata_loaded(c);
 }
 
 /* Only the metadata adds a further core, so one without a record has been removed. */
 static bool has_left(const struct cluster *c)
 {
-    const struct metadata *m = c->metadata_log.metadata;
-    return core_of_node(c->self.id) != 0 ? metadata_node(m, c->self.id) == NULL
-                                         : metadata_node_is_retired(m, c->self.id);
+    const struct metadata *m = cluster_metadata(c);
+    return core_of_node(cluster_self(c)) != 0 ? metadata_node(m, cluster_self(c)) == NULL
+                                              : metadata_node_is_retired(m, cluster_self(c));
 }
 
 void membership_step(struct cluster *c)
@@ -108,16 +102,16 @@ void membership_step(struct cluster *c)
     membership_check_loaded(c);
     /* The registration activates a joining node. Until its metadata replica has joined, the node would take
      * every replica that it receives for the contents of a lost disk. */
-    if (c->options.joins && !metadata_log_joined(&c->metadata_log)) {
+    if (cluster_options(c)->joins && !metadata_log_joined(cluster_metadata_log(c))) {
         return;
     }
-    uint32_t listed = metadata_core_count(c->metadata_log.metadata, c->self.id);
-    if (env_sabotaged(c->env, SABOTAGE_SURPLUS_CORE_KEPT) && listed > c->self.cores) {
-        c->self.cores = listed;
+    uint32_t listed = metadata_core_count(cluster_metadata(c), cluster_self(c));
+    if (env_sabotaged(cluster_env(c), SABOTAGE_SURPLUS_CORE_KEPT) && listed > cluster_self_node(c)->cores) {
+        cluster_edit_self_node(c)->cores = listed;
     }
-    if (c->membership.is_registering || has_left(c) || cluster_controller(c) == 0 || is_registered(c) ||
-        metadata_version(c->metadata_log.metadata) < c->membership.version ||
-        env_now_ns(c->env) < c->membership.not_before_ns) {
+    if (membership_of(c)->is_registering || has_left(c) || cluster_controller(c) == 0 || is_registered(c) ||
+        metadata_version(cluster_metadata(c)) < membership_of(c)->version ||
+        env_now_ns(cluster_env(c)) < membership_of(c)->not_before_ns) {
         return;
     }
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
@@ -126,6 +120,6 @@ void membership_step(struct cluster *c)
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;
-    c->membership.is_registering = true;
+    membership_of(c)->is_registering = true;
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, c);
 }

@@ -2,7 +2,11 @@
  *
  * A node that cannot route keeps its clients waiting, which is right during an election or if no other node
  * can do better. Their protocols have no redirection, so only a closed connection makes them fail over. */
-#include "node/cluster/internal.h"
+#include "node/cluster/outage.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/readiness.h"
+#include "proto/util/units.h"
 
 enum {
     /* A cause takes about 3 s to detect. The sum outlasts elections and the search for a relay, and leaves a
@@ -13,18 +17,18 @@ enum {
 
 bool outage_node_has_exited(const struct cluster *c, uint32_t node_id)
 {
-    uint64_t session = rpc_peer_session(c->options.rpc, node_id);
-    return session != 0 && rpc_session_has_ended(c->options.rpc, node_id, session);
+    uint64_t session = rpc_peer_session(cluster_options(c)->rpc, node_id);
+    return session != 0 && rpc_session_has_ended(cluster_options(c)->rpc, node_id, session);
 }
 
 /* Returns why this node cannot serve queues while a majority may be working without it, or NULL. */
 static const char *find_cause(const struct cluster *c)
 {
-    const struct node_set *voters = &c->tracking.voters;
+    const struct node_set *voters = &peers_of(c)->voters;
     unsigned others = 0, missing = 0, exited = 0;
     for (unsigned i = 0; i < voters->count; i++) {
         bool is_missing = !cluster_node_alive(c, voters->ids[i]);
-        others += !nodes_share_host(voters->ids[i], c->self.id);
+        others += !nodes_share_host(voters->ids[i], cluster_self(c));
         missing += is_missing;
         exited += is_missing && outage_node_has_exited(c, voters->ids[i]);
     }
@@ -37,34 +41,34 @@ static const char *find_cause(const struct cluster *c)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, outage.timer);
+    struct cluster *c = container_of(timer, struct outage, timer)->cluster;
     const char *cause = find_cause(c);
-    if (cause != NULL && c->outage.cause == NULL)
-        LOG(c->logger, LOG_WARN, "sending the clients of queues and subjects to other nodes", "reason=\"%s\"",
-            cause);
-    c->outage.cause = cause;
+    if (cause != NULL && outage_of(c)->cause == NULL)
+        LOG(cluster_logger(c), LOG_WARN, "sending the clients of queues and subjects to other nodes",
+            "reason=\"%s\"", cause);
+    outage_of(c)->cause = cause;
     if (cause == NULL)
         return;
-    env_timer_start(c->env, timer, REPEAT_MS * NS_PER_MS, on_timer);
-    if (c->options.dismiss_clients != NULL)
-        c->options.dismiss_clients(c->options.data, cause);
+    env_timer_start(cluster_env(c), timer, REPEAT_MS * NS_PER_MS, on_timer);
+    if (cluster_options(c)->dismiss_clients != NULL)
+        cluster_options(c)->dismiss_clients(cluster_options(c)->data, cause);
 }
 
 void outage_step(struct cluster *c)
 {
     if (find_cause(c) == NULL)
         outage_stop(c);
-    else if (!env_timer_running(&c->outage.timer))
-        env_timer_start(c->env, &c->outage.timer, GRACE_MS * NS_PER_MS, on_timer);
+    else if (!env_timer_running(&outage_of(c)->timer))
+        env_timer_start(cluster_env(c), &outage_of(c)->timer, GRACE_MS * NS_PER_MS, on_timer);
 }
 
 void outage_stop(struct cluster *c)
 {
-    env_timer_stop(c->env, &c->outage.timer);
-    c->outage.cause = NULL;
+    env_timer_stop(cluster_env(c), &outage_of(c)->timer);
+    outage_of(c)->cause = NULL;
 }
 
 bool cluster_dismisses_clients(const struct cluster *c)
 {
-    return c->outage.cause != NULL;
+    return outage_of(c)->cause != NULL;
 }

@@ -2,15 +2,18 @@
  * queue_batches.c sends them. */
 #include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
-#include "node/cluster/served_time.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/catch_up.h"
 #include "node/cluster/metadata/management_record.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
+#include "node/cluster/operations/queue_batches.h"
+#include "node/cluster/served_time.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/dependencies.h"
 #include "proto/queue/policy.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 static ProtobufCBinaryData binary(const void *data, size_t size)
@@ -90,13 +93,13 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
 void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct queue_meta *q,
                        void (*cb)(struct cluster_op *op))
 {
-    const struct topic_meta *topic = metadata_topic_by_id(c->metadata_log.metadata, q->topic_id);
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(c), q->topic_id);
     uint32_t replicas = partition_target(&topic->partitions[0]).count;
     Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
     create.inbox_of = q->id;
     create.has_share = q->user != NULL;
     create.partitions = 1;
-    create.replicas = replicas > c->options.default_replicas ? replicas : 0;
+    create.replicas = replicas > cluster_options(c)->default_replicas ? replicas : 0;
     cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), cb);
 }
 
@@ -165,7 +168,7 @@ static void end_owner(struct cluster *c, struct cluster_op *op, const struct que
     end.boot = owner->boot;
     end.session_id = owner->session_id;
     if (owner->session_id == 0)
-        end.last_queue_id = metadata_last_queue_id(c->metadata_log.metadata);
+        end.last_queue_id = metadata_last_queue_id(cluster_metadata(c));
     add_cleanup(c, op, METADATA_COMMAND(END_OWNER, .end_owner = &end), cause_version, cb);
 }
 
@@ -173,14 +176,14 @@ void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uin
                                    uint64_t cause_version, void (*cb)(struct cluster_op *op))
 {
     ASSERT(session_id != 0);
-    end_owner(c, op, &(struct queue_owner){c->self.id, rpc_session(c->options.rpc), session_id},
+    end_owner(c, op, &(struct queue_owner){cluster_self(c), rpc_session(cluster_options(c)->rpc), session_id},
               cause_version, cb);
 }
 
 static void on_process_ended(struct cluster_op *op)
 {
-    struct cluster *c = container_of(op, struct cluster, queues.cleanup);
-    c->queues.is_cleaning = false;
+    struct cluster *c = container_of(op, struct queue_batches, cleanup)->cluster;
+    batches_of(c)->is_cleaning = false;
     cluster_wake(c);
 }
 
@@ -195,52 +198,53 @@ static bool is_unreachable(struct cluster *c, uint32_t node_id)
 static void end_if_gone(void *data, const struct queue_owner *process)
 {
     struct cluster *c = data;
-    bool is_gone = process->node_id == c->self.id
-                       ? process->boot != rpc_session(c->options.rpc)
-                       : c->metadata_log.is_ready &&
-                             (is_unreachable(c, process->node_id) ||
-                              rpc_session_has_ended(c->options.rpc, process->node_id, process->boot));
-    if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
+    bool is_gone =
+        process->node_id == cluster_self(c)
+            ? process->boot != rpc_session(cluster_options(c)->rpc)
+            : cluster_metadata_log(c)->is_ready &&
+                  (is_unreachable(c, process->node_id) ||
+                   rpc_session_has_ended(cluster_options(c)->rpc, process->node_id, process->boot));
+    if (!is_gone || batches_of(c)->is_cleaning || !cluster_metadata_current(c))
         return;
-    c->queues.is_cleaning = true;
+    batches_of(c)->is_cleaning = true;
     Flotilla__Removal removal = FLOTILLA__REMOVAL__INIT;
     removal.cause = REMOVAL_NODE_ENDED; /* Only that process could have counted the messages. */
-    c->queues.cleanup.removal = &removal;
-    end_owner(c, &c->queues.cleanup, process, 0, on_process_ended);
-    c->queues.cleanup.removal = NULL;
+    batches_of(c)->cleanup.removal = &removal;
+    end_owner(c, &batches_of(c)->cleanup, process, 0, on_process_ended);
+    batches_of(c)->cleanup.removal = NULL;
 }
 
 static void on_refresh_due(struct env_timer *timer)
 {
-    cluster_wake(container_of(timer, struct cluster, queues.refresh_timer));
+    cluster_wake(container_of(timer, struct queue_batches, refresh_timer)->cluster);
 }
 
 /* The pause after each slice lets the event loop serve the peers and the clients. */
 static void refresh_policies(struct cluster *c)
 {
     enum { PAUSE_MS = 2 };
-    if (!metadata_needs_refresh(c->metadata_log.metadata) || env_timer_running(&c->queues.refresh_timer))
+    if (!metadata_needs_refresh(cluster_metadata(c)) || env_timer_running(&batches_of(c)->refresh_timer))
         return;
-    metadata_refresh_policies(c->metadata_log.metadata);
-    env_timer_start(c->env, &c->queues.refresh_timer, PAUSE_MS * NS_PER_MS, on_refresh_due);
+    metadata_refresh_policies(cluster_metadata_log(c)->metadata);
+    env_timer_start(cluster_env(c), &batches_of(c)->refresh_timer, PAUSE_MS * NS_PER_MS, on_refresh_due);
 }
 
 void queue_changes_step(struct cluster *c)
 {
-    c->metadata_log.logs_removals = cluster_access_ready(c) && core_of_node(c->self.id) == 0;
+    cluster_metadata_log(c)->logs_removals = cluster_access_ready(c) && core_of_node(cluster_self(c)) == 0;
     refresh_policies(c);
-    uint64_t version = metadata_queues_version(c->metadata_log.metadata);
-    if (version != c->queues.reported_version) {
-        c->queues.reported_version = version;
-        c->queues.changed_version = metadata_version(c->metadata_log.metadata);
-        if (c->options.queues_changed != NULL)
-            c->options.queues_changed(c->options.data);
+    uint64_t version = metadata_queues_version(cluster_metadata(c));
+    if (version != batches_of(c)->reported_version) {
+        batches_of(c)->reported_version = version;
+        batches_of(c)->changed_version = metadata_version(cluster_metadata(c));
+        if (cluster_options(c)->queues_changed != NULL)
+            cluster_options(c)->queues_changed(cluster_options(c)->data);
     }
-    version = metadata_version(c->metadata_log.metadata);
-    if (version != c->queues.announced_version && c->options.metadata_changed != NULL)
-        c->options.metadata_changed(c->options.data);
-    c->queues.announced_version = version;
-    metadata_each_queue_process(c->metadata_log.metadata, end_if_gone, c);
+    version = metadata_version(cluster_metadata(c));
+    if (version != batches_of(c)->announced_version && cluster_options(c)->metadata_changed != NULL)
+        cluster_options(c)->metadata_changed(cluster_options(c)->data);
+    batches_of(c)->announced_version = version;
+    metadata_each_queue_process(cluster_metadata(c), end_if_gone, c);
     queue_batches_step(c);
     catch_up_step(c);
 }

@@ -24,7 +24,7 @@ struct queue_spec {
     const char *user;        /* See struct queue_meta. */
     const uint8_t *topic_id; /* Only for a stream without the setting `topic`: the topic that it will own. */
     struct management management;
-    uint32_t unsubscribed_partitions; /* See struct queue_meta. */
+    uint32_t unsubscribed_partitions;   /* See struct queue_meta. */
     const struct binding_meta *binding; /* Is added atomically with the queue. May be NULL. */
     uint64_t chosen;                    /* See proto/queue/dependencies.h. */
 };
@@ -95,5 +95,8 @@ bool cluster_definitions_are_complete(const struct cluster *c);
  * with ERR_TIMED_OUT while a majority of the voters is unreachable. */
 void cluster_complete_definitions(struct cluster *c, struct cluster_op *op,
                                   void (*cb)(struct cluster_op *op));
+
+/* Calls queues_changed, and then queue_batches_step and catch_up_step. Only the cluster calls it. */
+void queue_changes_step(struct cluster *c);
 
 #endif

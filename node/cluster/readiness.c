@@ -4,10 +4,22 @@
  * being ready only if it needs segment files from its leader, stops, or falls behind on a full disk. A
  * replica that is created while the node runs affects readiness only after it has first caught up. As a
  * result, load balancers and rolling restarts react to node failures, but not to elections or new topics. */
-#include "node/cluster/internal.h"
+#include "node/cluster/readiness.h"
+#include "node/cluster/access_state.h"
+#include "node/cluster/catch_up.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/membership.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/nodes/cores.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/routing/lease_state.h"
 #include "node/rpc/cluster_level.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -42,14 +54,14 @@ static bool replica_failed(const struct replica *r, const struct raft_group *gro
 static struct raft_group *running_group(const struct cluster *c, const struct replica *r)
 {
     return r->state == REPLICA_RUNNING
-               ? c->options.replicas->group(c->options.replicas_data, r->raft_group_id)
+               ? cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, r->raft_group_id)
                : NULL;
 }
 
 unsigned readiness_failed(const struct cluster *c)
 {
-    unsigned failed = c->metadata_log.has_failed ? 1 : 0;
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    unsigned failed = cluster_metadata_log(c)->has_failed ? 1 : 0;
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         failed += replica_failed(r, running_group(c, r)) ? 1 : 0;
     }
     return failed;
@@ -57,12 +69,12 @@ unsigned readiness_failed(const struct cluster *c)
 
 unsigned readiness_disk_full(const struct cluster *c)
 {
-    const struct raft_group *metadata = c->metadata_log.group;
+    const struct raft_group *metadata = cluster_metadata_log(c)->group;
     unsigned disk_full = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
-    if (!consensus_disk_is_full(c->options.consensus)) {
+    if (!consensus_disk_is_full(cluster_options(c)->consensus)) {
         return disk_full;
     }
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         struct raft_group *group = running_group(c, r);
         disk_full += group != NULL && raft_group_disk_is_full(group) ? 1 : 0;
     }
@@ -83,14 +95,14 @@ static void count_contradicted(void *data, uint64_t raft_group_id)
 unsigned readiness_contradicted(const struct cluster *c)
 {
     struct contradicted_count count = {.cluster = c};
-    journal_each(c->options.journal, count_contradicted, &count);
+    journal_each(cluster_options(c)->journal, count_contradicted, &count);
     return count.replicas;
 }
 
 bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size)
 {
-    return c->metadata_log.group != NULL &&
-           raft_group_awaits_bootstrap(c->metadata_log.group, peers, peers_size);
+    return cluster_metadata_log(c)->group != NULL &&
+           raft_group_awaits_bootstrap(cluster_metadata_log(c)->group, peers, peers_size);
 }
 
 #define FORK_HINT ". Keeping one history discards what only the other has: see `flotilla cluster losses`"
@@ -136,8 +148,8 @@ static void add_doubt(const struct cluster *c, uint64_t raft_group_id, const str
 static void check_doubts(const struct cluster *c, struct problem_list *list)
 {
     struct doubts d = {0};
-    add_doubt(c, METADATA_GROUP_ID, c->metadata_log.group, &d);
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    add_doubt(c, METADATA_GROUP_ID, cluster_metadata_log(c)->group, &d);
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         add_doubt(c, r->raft_group_id, running_group(c, r), &d);
     }
 
@@ -159,7 +171,7 @@ static bool is_leaving(const struct replica *r)
 static bool awaits_operator(const struct cluster *c, const struct replica *r)
 {
     size_t count;
-    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(c), &count);
     for (size_t i = 0; i < count; i++) {
         if (losses[i]->raft_group_id == r->raft_group_id && losses[i]->state == LOSS_OPEN &&
             (losses[i]->effects & LOSS_STOPS_PARTITION) != 0) {
@@ -178,17 +190,17 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
 {
     const struct replica *first = NULL;
     unsigned total = 0, failed = 0;
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         total += is_leaving(r) ? 0 : 1;
         if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && !awaits_operator(c, r) &&
             failed++ == 0) {
             first = r;
         }
     }
-    if (c->metadata_log.has_failed) {
-        problem_add(list, kind_of_failure(c->metadata_log.failure),
+    if (cluster_metadata_log(c)->has_failed) {
+        problem_add(list, kind_of_failure(cluster_metadata_log(c)->failure),
                     "the metadata replica failed (%s), and %u of %u other replicas",
-                    error_text(c->metadata_log.failure), failed, total);
+                    error_text(cluster_metadata_log(c)->failure), failed, total);
     } else if (first != NULL) {
         char name[REPLICA_NAME_SIZE];
         const char *reason = "";
@@ -198,17 +210,6 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
                     error == ERR_IO ? " after a disk error" : "", replica_name(c, first->raft_group_id, name),
                     reason[0] != '\0' ? reason : error_text(error != 0 ? error : ERR_UNKNOWN));
     }
-}
-
-bool replica_is_learner(const struct cluster *c, const struct replica *r)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    const struct partition_meta *partition;
-    if (metadata_move_count(m) == 0 || metadata_topic_by_group(m, r->raft_group_id, &partition) == NULL) {
-        return false;
-    }
-    const struct node_set voters = partition_voters(partition);
-    return !node_set_has(&voters, c->self.id);
 }
 
 static void count(const struct cluster *c, struct replica *r, struct tally *tally)
@@ -236,7 +237,7 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
 static void check_replicas(struct cluster *c, struct problem_list *list)
 {
     struct tally tally = {0};
-    for (struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    for (struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         count(c, r, &tally);
     }
     if (tally.not_running > 0) {
@@ -253,31 +254,20 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     }
 }
 
-bool cluster_metadata_current(const struct cluster *c)
-{
-    return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 &&
-           (metadata_log_caught_up(&c->metadata_log) || metadata_copy_is_current(c));
-}
-
-bool cluster_metadata_failed(const struct cluster *c)
-{
-    return c->metadata_log.has_failed && c->peer_count > 1;
-}
-
 /* Resets the caught-up state of all replicas. A node that was cut off from the majority cannot know which
  * entries it has missed. */
 static void reset_caught_up(struct cluster *c)
 {
-    c->readiness = (struct readiness){.lost_ns = c->readiness.lost_ns};
-    for (struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    *readiness_of(c) = (struct readiness){.lost_ns = readiness_of(c)->lost_ns};
+    for (struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         r->has_caught_up = false;
     }
 }
 
 static bool has_controller(struct cluster *c)
 {
-    struct readiness *readiness = &c->readiness;
-    uint64_t now = env_now_ns(c->env);
+    struct readiness *readiness = readiness_of(c);
+    uint64_t now = env_now_ns(cluster_env(c));
     readiness_step(c);
     if (readiness->lost_ns == 0) {
         readiness->had_controller = true;
@@ -289,34 +279,20 @@ static bool has_controller(struct cluster *c)
 
 void readiness_step(struct cluster *c)
 {
-    struct readiness *readiness = &c->readiness;
+    struct readiness *readiness = readiness_of(c);
     if (cluster_node_alive(c, cluster_controller(c))) {
         readiness->lost_ns = 0;
     } else if (readiness->lost_ns == 0) {
-        readiness->lost_ns = env_now_ns(c->env);
+        readiness->lost_ns = env_now_ns(cluster_env(c));
     }
-}
-
-static unsigned count_reached_voters(const struct cluster *c)
-{
-    unsigned reached = 0;
-    for (unsigned i = 0; i < c->tracking.voters.count; i++) {
-        reached += cluster_node_alive(c, c->tracking.voters.ids[i]) ? 1 : 0;
-    }
-    return reached;
-}
-
-bool cluster_reaches_majority(const struct cluster *c)
-{
-    return 2 * count_reached_voters(c) > c->tracking.voters.count;
 }
 
 static void report_no_controller(const struct cluster *c, struct problem_list *list)
 {
     char reason[256];
-    const struct node_set *voters = &c->tracking.voters;
+    const struct node_set *voters = &peers_of(c)->voters;
     struct error error;
-    if (rpc_is_too_old(c->options.rpc, &error)) {
+    if (rpc_is_too_old(cluster_options(c)->rpc, &error)) {
         problem_add(list, PROBLEM_VERSION_TOO_OLD, "%s", error.message);
     } else if (readiness_awaits_bootstrap(c, reason, sizeof reason)) {
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
@@ -324,31 +300,32 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
     } else if (!cluster_reaches_majority(c)) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the %s is unreachable",
                     voters->count < peers_host_count(c) ? "voting nodes" : "nodes");
-    } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
+    } else if (!raft_group_joined(cluster_metadata_log(c)->group) &&
+               raft_group_catching_up(cluster_metadata_log(c)->group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {
         problem_add(list, PROBLEM_NO_CONTROLLER, "no controller, although %u of %u nodes are reachable",
-                    count_reached_voters(c), voters->count);
+                    cluster_reached_voters(c), voters->count);
     }
 }
 
 /* Metadata that is still being loaded after a restart may show a join that ended long ago. */
 static bool is_joining(struct cluster *c)
 {
-    const Flotilla__NodeRecord *self = metadata_node(c->metadata_log.metadata, c->self.id);
+    const Flotilla__NodeRecord *self = metadata_node(cluster_metadata(c), cluster_self(c));
     /* A surplus core that was removed must not affect its host while it stops. */
-    bool is_member =
-        self != NULL ? self->state != NODE_JOINING : core_of_node(c->self.id) != 0 && c->membership.is_loaded;
-    return c->options.joins && !is_member &&
-           (cluster_metadata_current(c) || !metadata_log_joined(&c->metadata_log));
+    bool is_member = self != NULL ? self->state != NODE_JOINING
+                                  : core_of_node(cluster_self(c)) != 0 && cluster_metadata_loaded(c);
+    return cluster_options(c)->joins && !is_member &&
+           (cluster_metadata_current(c) || !metadata_log_joined(cluster_metadata_log(c)));
 }
 
 /* Returns true if the metadata is current enough to list the replicas that this node must run. Otherwise adds
  * the reason to `list`. */
 static bool check_metadata(struct cluster *c, struct problem_list *list)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     membership_check_loaded(c);
     access_state_check_ready(c);
     if (is_joining(c)) {
@@ -359,7 +336,7 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
                         : "the controller has not contacted it yet");
     } else if (!has_controller(c)) {
         report_no_controller(c, list);
-    } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
+    } else if (!update_caught_up(cluster_metadata_log(c)->group, &readiness_of(c)->metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
     } else if (!cluster_clock_trusted(c)) {
         problem_add(
@@ -375,8 +352,8 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the node is reading its archive, to rule out a promotion");
     } else if (!cluster_access_ready(c)) {
         problem_add(list, PROBLEM_STARTING, "the users and ACLs are not loaded yet");
-    } else if (c->reconciler.has_deferred ||
-               (!c->readiness.was_ready && c->reconciler.version != metadata_version(m))) {
+    } else if (reconciler_of(c)->has_deferred ||
+               (!readiness_of(c)->was_ready && reconciler_of(c)->version != metadata_version(m))) {
         problem_add(list, PROBLEM_STARTING, "replicas are being started");
     } else {
         return true;
@@ -387,13 +364,13 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
 /* A copy of the metadata lacks the voters of the metadata log, and a lease needs the current ones. */
 bool readiness_disk_is_stalled(const struct cluster *c)
 {
-    return c->disk.check.is_slow &&
-           (c->catch_up.is_slow || (routing_lease_is_denied(c) && metadata_copy_is_current(c)));
+    return slow_disk_of(c)->check.is_slow &&
+           (catch_up_of(c)->is_slow || (routing_lease_is_denied(c) && cluster_metadata_is_confirmed(c)));
 }
 
 void readiness_check(struct cluster *c, struct problem_list *list)
 {
-    if (c->phase != CLUSTER_RUNNING) {
+    if (cluster_phase(c) != CLUSTER_RUNNING) {
         problem_add(list, PROBLEM_STARTING, "the node is starting or shutting down");
         return;
     }
@@ -405,10 +382,10 @@ void readiness_check(struct cluster *c, struct problem_list *list)
     if (!check_contradictions(c, list)) {
         check_failures(c, list);
     }
-    if (c->metadata_log.has_failed) {
-        c->readiness.metadata_caught_up = false; /* The reopened replica must catch up again. */
+    if (cluster_metadata_log(c)->has_failed) {
+        readiness_of(c)->metadata_caught_up = false; /* The reopened replica must catch up again. */
     } else if (check_metadata(c, list)) {
         check_replicas(c, list);
-        c->readiness.was_ready = list->count == 0;
+        readiness_of(c)->was_ready = list->count == 0;
     }
 }

@@ -1,8 +1,12 @@
-#include "node/cluster/internal.h"
-#include "node/cluster/metadata/metadata_secrets.h"
 #include "node/cluster/secrets.h"
+#include "node/cluster/controller/controller.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/metadata_secrets.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/secrets_state.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -16,9 +20,9 @@ enum {
 /* Returns a node that has registered without the key, or 0. A founder that has never run cannot object. */
 static uint32_t node_without(const struct cluster *c, uint32_t key_id)
 {
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        const Flotilla__NodeRecord *node = metadata_node(c->metadata_log.metadata, c->peers[i].id);
-        if (node != NULL && node->id != c->self.id && node->software[0] != '\0' &&
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        const Flotilla__NodeRecord *node = metadata_node(cluster_metadata(c), peers_of(c)->entries[i].id);
+        if (node != NULL && node->id != cluster_self(c) && node->software[0] != '\0' &&
             !node_has_secret_key(node, key_id))
             return node->id;
     }
@@ -28,33 +32,33 @@ static uint32_t node_without(const struct cluster *c, uint32_t key_id)
 /* Returns the first of this node's keys that all nodes have, or else the cluster's key, which may be 0. */
 static uint32_t best_key(const struct cluster *c)
 {
-    for (unsigned i = 0; i < c->self.n_secret_key_ids; i++)
-        if (node_without(c, c->self.secret_key_ids[i]) == 0)
-            return c->self.secret_key_ids[i];
-    return metadata_secrets(c->metadata_log.metadata)->key_id;
+    for (unsigned i = 0; i < cluster_self_node(c)->n_secret_key_ids; i++)
+        if (node_without(c, cluster_self_node(c)->secret_key_ids[i]) == 0)
+            return cluster_self_node(c)->secret_key_ids[i];
+    return metadata_secrets(cluster_metadata(c))->key_id;
 }
 
 static bool has_key(const struct cluster *c, uint32_t key_id)
 {
-    return node_has_secret_key(&c->self, key_id);
+    return node_has_secret_key(cluster_self_node(c), key_id);
 }
 
 const char *cluster_encrypt_secret(const struct cluster *c, struct secret_owner owner, const char *clear,
                                    char out[SECRET_TEXT_SIZE])
 {
     uint32_t key_id = best_key(c);
-    if (key_id == 0 || env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR))
+    if (key_id == 0 || env_sabotaged(cluster_env(c), SABOTAGE_SECRET_IN_CLEAR))
         return clear;
     if (!has_key(c, key_id))
         return NULL;
-    secret_encrypt(&c->secrets.keys, key_id, owner, clear, out);
+    secret_encrypt(&secrets_state_of(c)->keys, key_id, owner, clear, out);
     return out;
 }
 
 const char *cluster_decrypt_secret(const struct cluster *c, struct secret_owner owner, const char *stored,
                                    char out[SECRET_TEXT_SIZE])
 {
-    return secret_decrypt(&c->secrets.keys, owner, stored, out);
+    return secret_decrypt(&secrets_state_of(c)->keys, owner, stored, out);
 }
 
 const char *cluster_queue_setting(const struct cluster *c, const struct queue_meta *q, const char *name,
@@ -71,12 +75,12 @@ const char *cluster_queue_setting(const struct cluster *c, const struct queue_me
 static void count_secret(void *data, const struct stored_secret *secret)
 {
     struct cluster *c = data;
-    struct secret_tally *tally = &c->secrets.tally;
+    struct secret_tally *tally = &secrets_state_of(c)->tally;
     uint32_t key_id = encrypted_text_key_id(secret->text);
     if (key_id == 0) {
         tally->clear++;
     } else if (has_key(c, key_id)) {
-        tally->outdated += key_id != metadata_secrets(c->metadata_log.metadata)->key_id;
+        tally->outdated += key_id != metadata_secrets(cluster_metadata(c))->key_id;
     } else if (tally->unreadable++ == 0) {
         tally->missing_key_id = key_id;
         snprintf(tally->example, sizeof tally->example, "%s of %.100s", secret->owner.kind,
@@ -87,9 +91,9 @@ static void count_secret(void *data, const struct stored_secret *secret)
 /* Returns true if the tally is current. */
 static bool take_tally(struct cluster *c, bool is_urgent)
 {
-    struct cluster_secrets *s = &c->secrets;
-    const struct metadata *m = c->metadata_log.metadata;
-    uint64_t now_ms = env_now_ms(c->env);
+    struct cluster_secrets *s = secrets_state_of(c);
+    const struct metadata *m = cluster_metadata(c);
+    uint64_t now_ms = env_now_ms(cluster_env(c));
     if (s->tally.version == metadata_version(m))
         return true;
     if (!is_urgent && now_ms - s->tally.taken_ms < TALLY_INTERVAL_MS)
@@ -98,7 +102,8 @@ static bool take_tally(struct cluster *c, bool is_urgent)
     s->tally = (struct secret_tally){.version = metadata_version(m), .taken_ms = now_ms};
     metadata_each_secret(m, count_secret, c);
     if (s->tally.unreadable > 0 && !had_unreadable)
-        LOG(c->logger, LOG_ERROR, "secrets cannot be decrypted: restore secrets-key-file, or set them again",
+        LOG(cluster_logger(c), LOG_ERROR,
+            "secrets cannot be decrypted: restore secrets-key-file, or set them again",
             "secrets=%zu key_id=%08" PRIx32, s->tally.unreadable, s->tally.missing_key_id);
     return true;
 }
@@ -121,7 +126,7 @@ static void add_replacement(void *data, const struct stored_secret *secret)
     const char *clear = cluster_decrypt_secret(r->cluster, secret->owner, secret->text, decrypted);
     if (clear == NULL)
         return;
-    secret_encrypt(&r->cluster->secrets.keys, r->body.key_id, secret->owner, clear, encrypted);
+    secret_encrypt(&secrets_state_of(r->cluster)->keys, r->body.key_id, secret->owner, clear, encrypted);
     Flotilla__SecretReplacement *item = r->list[r->body.n_replacements++] = &r->items[at];
     flotilla__secret_replacement__init(item);
     item->queue_id = secret->queue_id;
@@ -133,22 +138,22 @@ static void add_replacement(void *data, const struct stored_secret *secret)
 static void propose(struct cluster *c, Flotilla__EncryptSecrets *body)
 {
     controller_propose_task(c, METADATA_COMMAND(ENCRYPT_SECRETS, .encrypt_secrets = body),
-                            &c->secrets.is_proposing);
+                            &secrets_state_of(c)->is_proposing);
 }
 
 static void encrypt_stored(struct cluster *c, uint32_t key_id)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     struct replacements r = {c, .body = FLOTILLA__ENCRYPT_SECRETS__INIT};
     r.body.key_id = key_id;
     r.body.replacements = r.list;
     metadata_each_secret(m, add_replacement, &r);
     if (r.body.n_replacements > 0 || key_id != metadata_secrets(m)->key_id) {
-        LOG(c->logger, LOG_INFO, "encrypting the cluster's secrets", "key_id=%08" PRIx32 " secrets=%zu",
-            key_id, r.body.n_replacements);
+        LOG(cluster_logger(c), LOG_INFO, "encrypting the cluster's secrets",
+            "key_id=%08" PRIx32 " secrets=%zu", key_id, r.body.n_replacements);
         propose(c, &r.body);
     } else {
-        c->secrets.tally.outdated = 0; /* The remaining ones are corrupt. */
+        secrets_state_of(c)->tally.outdated = 0; /* The remaining ones are corrupt. */
     }
     for (size_t i = 0; i < r.body.n_replacements; i++)
         free(r.items[i].text);
@@ -166,15 +171,15 @@ static void on_rolled(struct proposal *p, int status)
  * behind would have to discard its log, so this waits for all of them. */
 static void order_erasure(struct cluster *c)
 {
-    struct cluster_secrets *s = &c->secrets;
-    struct raft_group *group = c->metadata_log.group;
+    struct cluster_secrets *s = secrets_state_of(c);
+    struct raft_group *group = cluster_metadata_log(c)->group;
     Flotilla__EncryptSecrets body = FLOTILLA__ENCRYPT_SECRETS__INIT;
     const struct batch_compact roll = {.target_offset = log_end_offset(raft_group_log(group))};
     if (s->is_rolling || !controller_all_in_sync(c) ||
         raft_group_propose_compact(group, &s->roll, &roll, on_rolled) != 0)
         return;
     s->is_rolling = true;
-    body.key_id = metadata_secrets(c->metadata_log.metadata)->key_id;
+    body.key_id = metadata_secrets(cluster_metadata(c))->key_id;
     body.erase_below = s->roll.base_offset;
     propose(c, &body);
 }
@@ -183,47 +188,47 @@ static void order_erasure(struct cluster *c)
  * does it once. */
 static void erase_locally(struct cluster *c)
 {
-    int64_t offset = metadata_secrets(c->metadata_log.metadata)->erase_below;
-    struct raft_group *group = c->metadata_log.group;
-    if (offset <= c->secrets.erased_below || group == NULL || raft_group_log(group) == NULL ||
+    int64_t offset = metadata_secrets(cluster_metadata(c))->erase_below;
+    struct raft_group *group = cluster_metadata_log(c)->group;
+    if (offset <= secrets_state_of(c)->erased_below || group == NULL || raft_group_log(group) == NULL ||
         raft_group_trim(group, offset) < offset)
         return;
-    c->secrets.erased_below = offset;
-    journal_rewrite(c->options.journal, METADATA_GROUP_ID);
+    secrets_state_of(c)->erased_below = offset;
+    journal_rewrite(cluster_options(c)->journal, METADATA_GROUP_ID);
 }
 
 /* ---- the interface to the cluster module ---- */
 
 void secrets_start(struct cluster *c)
 {
-    struct secret_keys *keys = &c->secrets.keys;
-    const char *path = c->options.secrets_key_file;
+    struct secret_keys *keys = &secrets_state_of(c)->keys;
+    const char *path = cluster_options(c)->secrets_key_file;
     char reason[128];
     if (path == NULL)
         return;
-    if (path[0] == '\0' && core_of_node(c->self.id) != 0)
+    if (path[0] == '\0' && core_of_node(cluster_self(c)) != 0)
         return;
     if (path[0] == '\0')
-        LOG(c->logger, LOG_WARN,
+        LOG(cluster_logger(c), LOG_WARN,
             "secrets-key-file is not set, so webhook secrets and access keys cannot be encrypted", "");
     else
-        secret_keys_read(keys, c->env, path);
+        secret_keys_read(keys, cluster_env(c), path);
     if (keys->failure != NULL)
-        LOG(c->logger, LOG_ERROR, "cannot use secrets-key-file; the node runs without a key", "reason=%s",
-            logger_quote(reason, sizeof reason, keys->failure));
-    c->self.secret_key_ids = keys->ids.items;
-    c->self.n_secret_key_ids = keys->ids.count;
+        LOG(cluster_logger(c), LOG_ERROR, "cannot use secrets-key-file; the node runs without a key",
+            "reason=%s", logger_quote(reason, sizeof reason, keys->failure));
+    cluster_edit_self_node(c)->secret_key_ids = keys->ids.items;
+    cluster_edit_self_node(c)->n_secret_key_ids = keys->ids.count;
 }
 
 void secrets_step(struct cluster *c)
 {
-    struct cluster_secrets *s = &c->secrets;
-    const struct secrets_meta *meta = metadata_secrets(c->metadata_log.metadata);
+    struct cluster_secrets *s = secrets_state_of(c);
+    const struct secrets_meta *meta = metadata_secrets(cluster_metadata(c));
     erase_locally(c);
-    if (!c->membership.is_loaded)
+    if (!cluster_metadata_loaded(c))
         return;
-    bool leads =
-        c->metadata_log.is_ready && !s->is_proposing && !env_sabotaged(c->env, SABOTAGE_SECRET_IN_CLEAR);
+    bool leads = cluster_metadata_log(c)->is_ready && !s->is_proposing &&
+                 !env_sabotaged(cluster_env(c), SABOTAGE_SECRET_IN_CLEAR);
     uint32_t key_id = leads ? best_key(c) : 0;
     bool can_encrypt = has_key(c, key_id);
     if (!take_tally(c, can_encrypt && (key_id != meta->key_id || s->tally.clear + s->tally.outdated > 0)) ||
@@ -237,8 +242,8 @@ void secrets_step(struct cluster *c)
 
 void secrets_check(struct cluster *c, struct problem_list *list)
 {
-    const struct cluster_secrets *s = &c->secrets;
-    const struct secrets_meta *meta = metadata_secrets(c->metadata_log.metadata);
+    const struct cluster_secrets *s = secrets_state_of(c);
+    const struct secrets_meta *meta = metadata_secrets(cluster_metadata(c));
     const char *cause = s->keys.failure != NULL  ? s->keys.failure
                         : s->keys.ids.count == 0 ? "it is not set"
                                                  : "it has other keys";

@@ -7,6 +7,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/clock/timekeeper.h"
+#include "node/cluster/controller/producer_ids.h"
 #include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"

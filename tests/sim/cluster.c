@@ -1,14 +1,16 @@
 /* Configures, starts, stops and restarts the nodes of a simulated cluster. */
-#include "tests/sim/cluster.h"
+#include "node/cluster/cluster.h"
 #include "node/app/join.h"
 #include "node/base/assert.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
 #include "tests/sim/checkers/answers.h"
 #include "tests/sim/checkers/probe.h"
+#include "tests/sim/cluster.h"
 #include "tests/sim/faults/tiny_limits.h"
 #include "tests/sim/security/accounts.h"
 #include <stdio.h>
@@ -660,7 +662,7 @@ static void accept_expected_losses(struct sim_node *n)
 {
     struct cluster *c = n->node->cluster;
     if (c == NULL || c->phase != CLUSTER_RUNNING || cluster_controller(c) != n->id ||
-        !list_empty(&c->requests))
+        !list_empty(&forwarder_of(c)->requests))
         return;
 
     size_t count;

@@ -1,5 +1,6 @@
 /* Inspects the hosts and nodes of a simulated cluster. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "tests/sim/cluster.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,6 +10,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/loss.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"

@@ -7,6 +7,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/loss.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/role/role.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

@@ -6,6 +6,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/loss.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 

@@ -8,7 +8,9 @@
  *   a disk's usage, by much          continue           likewise, and at most once a minute */
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/balancer/driver.h"
+#include "node/cluster/balancer/life_cycle.h"
 #include "node/cluster/controller/controller_request.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -78,7 +80,7 @@ static void observe_nodes(struct balancer *b)
 {
     unsigned count;
     struct balance_node *nodes = planning_describe_nodes(b->cluster, &count);
-    bool is_paused = metadata_cluster(b->cluster->metadata_log.metadata)->balancer_paused;
+    bool is_paused = metadata_cluster(cluster_metadata(b->cluster))->balancer_paused;
     bool is_same = count == b->node_count && is_paused == b->is_paused;
     for (unsigned i = 0; i < count && is_same; i++)
         is_same = is_same_node(&nodes[i], &b->nodes[i]);
@@ -89,7 +91,7 @@ static void observe_nodes(struct balancer *b)
     if (is_same)
         return;
     discard_plan(b);
-    b->last_change_ns = env_now_ns(b->cluster->env);
+    b->last_change_ns = env_now_ns(cluster_env(b->cluster));
     b->first_change_ns = b->first_change_ns != 0 ? b->first_change_ns : b->last_change_ns;
 }
 
@@ -101,12 +103,12 @@ static void note_changed_topic(void *data, const struct topic_meta *topic)
 
 static uint64_t partitions_created(const struct balancer *b)
 {
-    return metadata_next_group_id(b->cluster->metadata_log.metadata) - b->planned_next_group_id;
+    return metadata_next_group_id(cluster_metadata(b->cluster)) - b->planned_next_group_id;
 }
 
 static void observe_topics(struct balancer *b)
 {
-    const struct metadata *m = b->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(b->cluster);
     if (metadata_version(m) == b->version)
         return;
     b->is_stale = b->is_stale || metadata_has_deleted_topics(m, b->version);
@@ -117,13 +119,14 @@ static void observe_topics(struct balancer *b)
 
 static bool is_enabled(const struct cluster *c)
 {
-    return c->metadata_log.is_ready && c->controller.since_ns != 0 && c->options.balancer_moves_per_node > 0;
+    return cluster_metadata_log(c)->is_ready && controller_state_of(c)->since_ns != 0 &&
+           cluster_options(c)->balancer_moves_per_node > 0;
 }
 
 bool balancer_observe(struct balancer *b)
 {
     const struct cluster *c = b->cluster;
-    uint64_t since_ns = is_enabled(c) ? c->controller.since_ns : 0;
+    uint64_t since_ns = is_enabled(c) ? controller_state_of(c)->since_ns : 0;
     if (since_ns != b->controller_since_ns)
         reset(b);
     b->controller_since_ns = since_ns;
@@ -170,7 +173,7 @@ static bool plan_is_due(const struct balancer *b, uint64_t now)
                now - b->first_change_ns >= UNSTABLE_MAX_MS * NS_PER_MS;
     uint64_t age_ms = (now - b->planned_ns) / NS_PER_MS;
     uint64_t extra_ms =
-        metadata_partition_count(b->cluster->metadata_log.metadata) * INTERVAL_PER_PARTITION_US / 1000;
+        metadata_partition_count(cluster_metadata(b->cluster)) * INTERVAL_PER_PARTITION_US / 1000;
     return age_ms >= extra_ms && age_ms - extra_ms >= interval_ms(b);
 }
 
@@ -186,7 +189,7 @@ static void on_planned(void *data, struct planning *planning)
     discard_queue(b);
     b->plan = planning->plan;
     planning->plan = (struct balance_plan){0};
-    b->planned_ns = env_now_ns(b->cluster->env);
+    b->planned_ns = env_now_ns(cluster_env(b->cluster));
     b->planned_next_group_id = planning->next_group_id;
     b->is_stale = b->is_stale || planning->input.lacks_sizes;
     /* The nodes may have changed and changed back, unnoticed, while the planner saw the state in between. */
@@ -197,8 +200,8 @@ static void on_planned(void *data, struct planning *planning)
         discard_queue(b);
         b->is_stale = true;
     } else if (has_queue(b)) {
-        LOG(b->cluster->logger, LOG_INFO, "the balancer has planned moves", "partitions=%zu first_reason=%s",
-            b->plan.move_count, move_reason_name(b->plan.moves[0].reason));
+        LOG(cluster_logger(b->cluster), LOG_INFO, "the balancer has planned moves",
+            "partitions=%zu first_reason=%s", b->plan.move_count, move_reason_name(b->plan.moves[0].reason));
     }
     b->next_check_ns = 0;
     cluster_wake(b->cluster);
@@ -217,13 +220,12 @@ static void start_planning(struct balancer *b)
 
 void balancer_step(struct cluster *c)
 {
-    struct balancer *b = c->balancer;
-    uint64_t now = env_now_ns(c->env);
+    struct balancer *b = balancer_of(c);
+    uint64_t now = env_now_ns(cluster_env(c));
     if (!is_enabled(c) && b->controller_since_ns == 0)
         return;
-    if (is_enabled(c) &&
-        (c->controller.is_placing ||
-         (now < b->next_check_ns && metadata_version(c->metadata_log.metadata) == b->version)))
+    if (is_enabled(c) && (controller_state_of(c)->is_placing ||
+                          (now < b->next_check_ns && metadata_version(cluster_metadata(c)) == b->version)))
         return;
     b->next_check_ns = now + CHECK_MS * NS_PER_MS;
     if (!balancer_observe(b))
@@ -238,23 +240,25 @@ void balancer_step(struct cluster *c)
 
 /* ---- the life cycle ---- */
 
-void balancer_start(struct cluster *c)
+struct balancer *balancer_start(struct cluster *c)
 {
-    c->balancer = memory_zalloc(sizeof *c->balancer);
-    c->balancer->cluster = c;
-    list_init(&c->balancer->reports);
-    balancer_metrics_add(c->balancer);
-    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_REPLICA_SIZES, survey_handle_request, c);
+    struct balancer *b = memory_zalloc(sizeof *b);
+    b->cluster = c;
+    list_init(&b->reports);
+    balancer_metrics_add(b);
+
+    controller_state_of(c)->describe_balance = balancer_serve_report;
+    rpc_set_request_handler(cluster_options(c)->rpc, RPC_REQUEST_REPLICA_SIZES, survey_handle_request, c);
+    return b;
 }
 
 void balancer_close(struct cluster *c)
 {
-    if (c->balancer == NULL)
+    if (balancer_of(c) == NULL)
         return;
-    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_REPLICA_SIZES, NULL, NULL);
-    reports_close(c->balancer);
-    reset(c->balancer);
-    balancer_metrics_remove(c->balancer);
-    free(c->balancer);
-    c->balancer = NULL;
+    rpc_set_request_handler(cluster_options(c)->rpc, RPC_REQUEST_REPLICA_SIZES, NULL, NULL);
+    reports_close(balancer_of(c));
+    reset(balancer_of(c));
+    balancer_metrics_remove(balancer_of(c));
+    free(balancer_of(c));
 }

@@ -1,5 +1,6 @@
 /* The metrics of the balancer and of moves. */
 #include "node/cluster/balancer/driver.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -26,7 +27,7 @@ static void count_moving(void *data, const struct topic_meta *topic)
 static double read_moving(void *data)
 {
     const struct balancer *b = data;
-    struct move_counter counter = {.metadata = b->cluster->metadata_log.metadata};
+    struct move_counter counter = {.metadata = cluster_metadata(b->cluster)};
     if (metadata_move_count(counter.metadata) > 0)
         metadata_each_stored_topic(counter.metadata, count_moving, &counter);
     return counter.count;
@@ -53,12 +54,12 @@ static double read_queued(void *data)
 static double read_paused(void *data)
 {
     const struct balancer *b = data;
-    return metadata_cluster(b->cluster->metadata_log.metadata)->balancer_paused;
+    return metadata_cluster(cluster_metadata(b->cluster))->balancer_paused;
 }
 
 void balancer_metrics_add(struct balancer *b)
 {
-    struct metrics *registry = b->cluster->options.metrics;
+    struct metrics *registry = cluster_options(b->cluster)->metrics;
     if (registry == NULL)
         return;
     struct balancer_metrics *m = memory_zalloc(sizeof *m);

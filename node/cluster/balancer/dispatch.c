@@ -3,7 +3,9 @@
  * A move takes a slot on each host that receives the partition, and one on the leader, which sends it. The
  * node that loses its replica does no work, so all nodes together can rebuild the replicas of a lost one. */
 #include "node/cluster/balancer/driver.h"
+#include "node/cluster/clock/cluster_time.h"
 #include "proto/node_id.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {
@@ -95,7 +97,7 @@ static enum verdict judge(struct dispatch *d, const struct balance_move *move)
     for (unsigned i = 0; i < receivers.count && copies; i++)
         if (slots_of(d, receivers.ids[i])->receiving >= d->limit)
             return VERDICT_NEEDS_SLOT;
-    if (!is_current(c->metadata_log.metadata, move))
+    if (!is_current(cluster_metadata(c), move))
         return VERDICT_DROP;
     if (!copies)
         return VERDICT_START;
@@ -166,7 +168,7 @@ static void propose(struct dispatch *d)
     body.n_targets = d->count;
     body.time_ms = cluster_time_ms(c);
     controller_propose_task(c, METADATA_COMMAND(SET_TARGETS, .set_targets = &body),
-                            &c->controller.is_placing);
+                            &controller_state_of(c)->is_placing);
     d->balancer->is_stale = true; /* If the proposal fails, the next plan has these moves again. */
 }
 
@@ -175,7 +177,7 @@ void dispatch_moves(struct balancer *b)
     struct dispatch *d = memory_alloc(sizeof *d);
     d->balancer = b;
     d->slots = memory_zalloc((b->node_count + 1) * sizeof *d->slots);
-    d->limit = b->cluster->options.balancer_moves_per_node * SLOT;
+    d->limit = cluster_options(b->cluster)->balancer_moves_per_node * SLOT;
     d->count = 0;
     count_moves_in_progress(d);
     choose_moves(d);

@@ -2,9 +2,10 @@
 #ifndef CLUSTER_BALANCER_DRIVER_H
 #define CLUSTER_BALANCER_DRIVER_H
 
+#include "node/base/metrics.h"
 #include "node/cluster/balancer/planner.h"
 #include "node/cluster/balancer/survey.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/controller/controller.h"
 
 /* ---- planning.c: one run of the planner ---- */
 
@@ -129,5 +130,13 @@ const char *move_reason_name(enum move_reason reason);
 void reports_close(struct balancer *b);
 void balancer_metrics_add(struct balancer *b);
 void balancer_metrics_remove(struct balancer *b);
+
+static inline struct balancer *balancer_of(const struct cluster *c)
+{
+    return cluster_parts(c)->balancer;
+}
+
+/* Serves describe_balance on the controller. */
+void balancer_serve_report(struct controller_request *r);
 
 #endif

@@ -1,6 +1,10 @@
 /* Describes the cluster for the planner, and runs the planner on a worker thread. */
 #include "node/cluster/balancer/driver.h"
+#include "node/cluster/peers/liveness.h"
+#include "node/cluster/peers/slow_disk.h"
 #include "node/env/compute.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,11 +27,11 @@ static uint32_t rack_number(const struct node_list *list, const Flotilla__NodeRe
 
 static struct rpc_node_status disk_status(const struct cluster *c, uint32_t node_id)
 {
-    if (node_id != c->self.id)
-        return rpc_peer_status(c->options.rpc, node_id);
-    const struct disk_reserve *reserve = c->options.reserve;
+    if (node_id != cluster_self(c))
+        return rpc_peer_status(cluster_options(c)->rpc, node_id);
+    const struct disk_reserve *reserve = cluster_options(c)->reserve;
     struct env_disk_usage disk = disk_reserve_usage(reserve);
-    return (struct rpc_node_status){.disk_is_full = consensus_disk_is_full(c->options.consensus),
+    return (struct rpc_node_status){.disk_is_full = consensus_disk_is_full(cluster_options(c)->consensus),
                                     .disk_space =
                                         reserve != NULL ? disk_reserve_space(reserve) : DISK_SPACE_OK,
                                     .disk_bytes = disk.size_bytes,
@@ -38,7 +42,7 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct node_list *list = data;
     struct cluster *c = list->cluster;
-    uint64_t refill_delay_ms = c->options.replica_refill_delay_ms;
+    uint64_t refill_delay_ms = cluster_options(c)->replica_refill_delay_ms;
     struct rpc_node_status disk = disk_status(c, node->id);
     list->nodes[list->count] = (struct balance_node){
         .id = node->id,
@@ -50,7 +54,8 @@ static void add_node(void *data, const Flotilla__NodeRecord *node)
         .rack = rack_number(list, node),
         .replaces = node->replaces,
         /* Like placement, assume that an unreported capacity equals this node's. */
-        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
+        .capacity =
+            node->replica_capacity != 0 ? node->replica_capacity : cluster_self_node(c)->replica_capacity,
         .disk_is_full = disk.disk_is_full || disk.disk_space != DISK_SPACE_OK,
         .disk_bytes = disk.disk_bytes,
         .disk_used_bytes = disk.disk_used_bytes,
@@ -67,7 +72,7 @@ static int compare_nodes(const void *a, const void *b)
 
 struct balance_node *planning_describe_nodes(struct cluster *c, unsigned *count)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     size_t retired_count;
     const uint32_t *retired = metadata_retired_nodes(m, &retired_count);
     struct node_list list = {
@@ -105,7 +110,7 @@ static void add_topic(void *data, const struct topic_meta *topic)
 
 static void describe_cluster(struct planning *p)
 {
-    const struct metadata *m = p->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(p->cluster);
     struct balance_input *input = &p->input;
     input->nodes = planning_describe_nodes(p->cluster, &input->node_count);
     input->partitions = memory_alloc((metadata_partition_count(m) + 1) * sizeof *input->partitions);
@@ -165,7 +170,7 @@ static void on_surveyed(void *data)
     struct planning *p = data;
     describe_cluster(p);
     p->is_working = true;
-    env_compute(p->cluster->env, &p->work, run_planner, on_planned);
+    env_compute(cluster_env(p->cluster), &p->work, run_planner, on_planned);
 }
 
 struct asking {
@@ -185,7 +190,7 @@ struct planning *planning_start(struct cluster *c, enum planning_kind kind, uint
 {
     struct planning *p = memory_alloc(sizeof *p);
     *p = (struct planning){.cluster = c, .kind = kind, .survey = survey_create(), .cb = cb, .data = data};
-    metadata_each_node(c->metadata_log.metadata, ask_node, &(struct asking){p, timeout_ms});
+    metadata_each_node(cluster_metadata(c), ask_node, &(struct asking){p, timeout_ms});
     survey_await(p->survey, on_surveyed, p);
     return p;
 }

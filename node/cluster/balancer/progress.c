@@ -1,6 +1,8 @@
 /* Follows the moves in progress on the controller. It compares the size of each new replica with that of the
  * leader's once per second, and derives the rates and the reasons why a move does not finish. */
 #include "node/cluster/balancer/driver.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
@@ -19,7 +21,7 @@ static const double smoothing = 0.3; /* The weight of the newest sample in a rat
 const struct partition_meta *progress_partition(const struct cluster *c, const struct tracked_move *t)
 {
     const struct partition_meta *p;
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     if (metadata_topic_by_group(m, t->raft_group_id, &p) == NULL || !partition_is_moving(m, p))
         return NULL;
     return p;
@@ -64,7 +66,7 @@ static void untrack(struct balancer_progress *g, struct tracked_move *t)
 
 void progress_update(struct cluster *c, struct balancer_progress *g, uint64_t since)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     struct tracked_move *t;
     struct tracked_move *next;
     HASH_ITER (hh, g->moves, t, next) {
@@ -75,7 +77,8 @@ void progress_update(struct cluster *c, struct balancer_progress *g, uint64_t si
         untrack(g, t);
     }
     if (metadata_move_count(m) > 0)
-        metadata_each_changed_topic(m, since, track_topic, &(struct update){m, g, env_now_ns(c->env)});
+        metadata_each_changed_topic(m, since, track_topic,
+                                    &(struct update){m, g, env_now_ns(cluster_env(c))});
 }
 
 void progress_clear(struct balancer_progress *g)
@@ -142,13 +145,13 @@ static void sample_move(const struct cluster *c, struct balancer_progress *g, st
         else if (!survey_is_complete(g->survey))
             return;
     }
-    note_sample(g, t, source->bytes * added.count, copied, env_now_ns(c->env));
+    note_sample(g, t, source->bytes * added.count, copied, env_now_ns(cluster_env(c)));
 }
 
 static void on_sampled(void *data)
 {
     struct cluster *c = data;
-    struct balancer_progress *g = &c->balancer->progress;
+    struct balancer_progress *g = &balancer_of(c)->progress;
     survey_sort(g->survey);
     for (struct tracked_move *t = g->moves; t != NULL; t = t->hh.next)
         sample_move(c, g, t);
@@ -207,7 +210,7 @@ static void start_sample(struct cluster *c, struct balancer_progress *g)
 
 void progress_step(struct cluster *c, struct balancer_progress *g, bool has_queue)
 {
-    uint64_t now = env_now_ns(c->env);
+    uint64_t now = env_now_ns(cluster_env(c));
     if (g->moves == NULL && !has_queue)
         progress_clear(g);
     else if (g->busy_since_ns == 0)
@@ -223,8 +226,8 @@ void progress_step(struct cluster *c, struct balancer_progress *g, bool has_queu
 enum move_problem progress_problem(const struct cluster *c, const struct tracked_move *t,
                                    const struct partition_meta *p, uint32_t *node_id)
 {
-    struct node_set awaited = partition_awaited(c->metadata_log.metadata, p);
-    uint64_t stalled_ms = (env_now_ns(c->env) - t->progress_ns) / NS_PER_MS;
+    struct node_set awaited = partition_awaited(cluster_metadata(c), p);
+    uint64_t stalled_ms = (env_now_ns(cluster_env(c)) - t->progress_ns) / NS_PER_MS;
     if (stalled_ms < GRACE_MS)
         return MOVE_PROBLEM_NONE;
     if (!cluster_node_alive(c, cluster_leader(c, t->raft_group_id, NULL)))

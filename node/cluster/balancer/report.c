@@ -11,6 +11,7 @@
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/schema/balance_peer.pb-c.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -158,7 +159,7 @@ static void add_queue(struct report *r)
 static void add_estimate(struct report *r)
 {
     const struct balancer_progress *g = &r->balancer->progress;
-    uint64_t busy_ms = (env_now_ns(r->balancer->cluster->env) - g->busy_since_ns) / NS_PER_MS;
+    uint64_t busy_ms = (env_now_ns(cluster_env(r->balancer->cluster)) - g->busy_since_ns) / NS_PER_MS;
     r->message.left_ms = -1;
     if (g->busy_since_ns == 0 || busy_ms < ESTIMATE_AFTER_MS)
         return;
@@ -309,13 +310,13 @@ static void fill(struct report *r, const struct planning *planning)
 /* `planning` is NULL for VIEW_MOVES and VIEW_QUORUM. */
 static void respond(struct controller_request *request, const struct planning *planning)
 {
-    struct balancer *b = request->cluster->balancer;
+    struct balancer *b = balancer_of(request->cluster);
     if (!balancer_observe(b)) {
         reject(request, ERR_LEADER_NOT_AVAILABLE, "the controller is changing; try again");
         return;
     }
     struct report r = {.balancer = b,
-                       .metadata = b->cluster->metadata_log.metadata,
+                       .metadata = cluster_metadata(b->cluster),
                        .message = FLOTILLA__BALANCE__REPORT__INIT,
                        .moving = FLOTILLA__BALANCE__MOVE_TOTALS__INIT,
                        .queued = FLOTILLA__BALANCE__MOVE_TOTALS__INIT,
@@ -323,7 +324,7 @@ static void respond(struct controller_request *request, const struct planning *p
     arena_init(&r.arena, SIZE_MAX / 2);
     fill(&r, planning);
     if (request->request->describe_balance == FLOTILLA__BALANCE__VIEW__VIEW_QUORUM)
-        add_quorum(&r, b->cluster->metadata_log.group);
+        add_quorum(&r, cluster_metadata_log(b->cluster)->group);
     ProtobufCBinaryData *packed = &request->reply.balance_report;
     packed->data = allocate(&r, flotilla__balance__report__get_packed_size(&r.message));
     packed->len = flotilla__balance__report__pack(&r.message, packed->data);
@@ -340,7 +341,7 @@ struct pending_report {
 static struct controller_request *end_pending(struct pending_report *pending)
 {
     struct controller_request *request = pending->request;
-    request->cluster->balancer->report_count--;
+    balancer_of(request->cluster)->report_count--;
     list_remove(&pending->node);
     free(pending);
     return request;
@@ -358,12 +359,12 @@ static void on_planned(void *data, struct planning *planning)
 void balancer_serve_report(struct controller_request *request)
 {
     struct cluster *c = request->cluster;
-    struct balancer *b = c->balancer;
+    struct balancer *b = balancer_of(c);
     uint32_t view = request->request->describe_balance;
     if (view == FLOTILLA__BALANCE__VIEW__VIEW_MOVES || view == FLOTILLA__BALANCE__VIEW__VIEW_QUORUM) {
         respond(request, NULL);
-    } else if (!limit_admits(request->cluster->env, LIMIT_BALANCE_REPORTS, b->report_count + 1)) {
-        reject(request, ERR_OVERLOADED, limit_message(request->cluster->env, LIMIT_BALANCE_REPORTS));
+    } else if (!limit_admits(cluster_env(request->cluster), LIMIT_BALANCE_REPORTS, b->report_count + 1)) {
+        reject(request, ERR_OVERLOADED, limit_message(cluster_env(request->cluster), LIMIT_BALANCE_REPORTS));
     } else {
         struct pending_report *pending = memory_zalloc(sizeof *pending);
         enum planning_kind kind =
@@ -403,7 +404,7 @@ void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DESCRIBE_BALANCE;
     request.describe_balance = view;
-    cluster_op_begin(op, c->env, cb);
+    cluster_op_begin(op, cluster_env(c), cb);
     op->private_ = report;
     request_send(c, &request, op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS, on_response, op);
     async_submitted(&op->async);

@@ -1,9 +1,10 @@
 /* Measures this node's replicas, and collects the measurements of other nodes. */
 #include "node/cluster/balancer/survey.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/replicas/reconciler.h"
 #include "node/consensus/wire/message.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- measuring ---- */
@@ -11,7 +12,8 @@
 static void measure_replica(const struct cluster *c, uint64_t raft_group_id,
                             Flotilla__ReplicaSizesResponse *response)
 {
-    const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
+    const struct raft_group *group =
+        cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, raft_group_id);
     if (group == NULL)
         return;
     response->raft_group_ids[response->n_raft_group_ids++] = raft_group_id;
@@ -24,12 +26,12 @@ static Flotilla__ReplicaSizesResponse measure(const struct cluster *c,
 {
     Flotilla__ReplicaSizesResponse response = FLOTILLA__REPLICA_SIZES_RESPONSE__INIT;
     size_t named = request->n_raft_group_ids;
-    size_t count = named > 0 ? named : HASH_COUNT(c->reconciler.replicas);
+    size_t count = named > 0 ? named : HASH_COUNT(reconciler_of(c)->replicas);
     response.raft_group_ids = memory_alloc((count + 1) * sizeof(uint64_t));
     response.bytes = memory_alloc((count + 1) * sizeof(uint64_t));
     for (size_t i = 0; i < named; i++)
         measure_replica(c, request->raft_group_ids[i], &response);
-    for (const struct replica *r = c->reconciler.replicas; r != NULL && named == 0; r = r->hh.next)
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL && named == 0; r = r->hh.next)
         measure_replica(c, r->raft_group_id, &response);
     return response;
 }
@@ -47,7 +49,7 @@ void survey_handle_request(void *data, struct rpc_call *call, const struct rpc_r
         flotilla__replica_sizes_request__unpack(NULL, request->header_size, request->header);
     if (unpacked == NULL || unpacked->n_raft_group_ids > CLUSTER_PARTITIONS_MAX) {
         rpc_respond(call, ERR_PROTOCOL, NULL);
-    } else if (c->phase != CLUSTER_RUNNING) {
+    } else if (cluster_phase(c) != CLUSTER_RUNNING) {
         rpc_respond(call, ERR_SHUTTING_DOWN, NULL);
     } else {
         Flotilla__ReplicaSizesResponse response = measure(c, unpacked);
@@ -125,7 +127,7 @@ void survey_ask(struct survey *s, struct cluster *c, uint32_t node_id, uint64_t 
     Flotilla__ReplicaSizesRequest request = FLOTILLA__REPLICA_SIZES_REQUEST__INIT;
     request.raft_group_ids = raft_group_ids;
     request.n_raft_group_ids = count;
-    if (node_id == c->self.id) {
+    if (node_id == cluster_self(c)) {
         Flotilla__ReplicaSizesResponse response = measure(c, &request);
         add_sizes(s, node_id, &response);
         free_response(&response);
@@ -134,7 +136,7 @@ void survey_ask(struct survey *s, struct cluster *c, uint32_t node_id, uint64_t 
     struct question *q = memory_zalloc(sizeof *q);
     q->survey = s;
     q->node_id = node_id;
-    if (rpc_request_send(c->options.rpc, &q->request, node_id, RPC_REQUEST_REPLICA_SIZES,
+    if (rpc_request_send(cluster_options(c)->rpc, &q->request, node_id, RPC_REQUEST_REPLICA_SIZES,
                          &(struct rpc_body){.header = &request.base}, timeout_ms, on_response) == 0) {
         s->pending++;
     } else {

@@ -1,6 +1,7 @@
 #include "node/cluster/clock/timestamps.h"
+#include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/clock/wall_steps.h"
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/view.h"
 #include "proto/util/minmax.h"
 
 static bool is_instant(int64_t ms)

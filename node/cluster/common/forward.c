@@ -1,7 +1,10 @@
 /* Delivers requests to the controller. A request is served locally if this node is the controller and is
  * forwarded otherwise. It is retried when the controller changes. */
-#include "node/cluster/internal.h"
+#include "node/cluster/common/forward.h"
+#include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
@@ -50,7 +53,7 @@ static void complete(struct forwarded_request *r, int status, const Flotilla__Co
     release_placement_slot(r);
     fair_hold_close(&r->slot);
     list_remove(&r->node);
-    env_timer_stop(c->env, &r->timer);
+    env_timer_stop(cluster_env(c), &r->timer);
     r->cluster = NULL;
     if (r->done != NULL)
         r->done(r->data, status, reply, r->uncertain);
@@ -73,21 +76,21 @@ static void on_timer(struct env_timer *timer)
 {
     struct forwarded_request *r = container_of(timer, struct forwarded_request, timer);
     struct cluster *c = r->cluster;
-    uint64_t now = env_now_ns(c->env);
+    uint64_t now = env_now_ns(cluster_env(c));
     if (now >= r->deadline_ns) {
         give_up(r);
         return;
     }
     r->is_pausing = false;
-    env_timer_start(c->env, &r->timer, r->deadline_ns - now, on_timer);
+    env_timer_start(cluster_env(c), &r->timer, r->deadline_ns - now, on_timer);
     cluster_wake(c);
 }
 
 static void wait_ns(struct forwarded_request *r, uint64_t pause_ns)
 {
-    uint64_t now = env_now_ns(r->cluster->env);
+    uint64_t now = env_now_ns(cluster_env(r->cluster));
     uint64_t left = r->deadline_ns > now ? r->deadline_ns - now : 0;
-    env_timer_start(r->cluster->env, &r->timer, pause_ns < left ? pause_ns : left, on_timer);
+    env_timer_start(cluster_env(r->cluster), &r->timer, pause_ns < left ? pause_ns : left, on_timer);
 }
 
 static bool is_retriable(int error)
@@ -149,13 +152,13 @@ static void attempt(struct forwarded_request *r, uint32_t controller)
     r->is_attempting = true;
     fair_hold_set(&r->slot, r->needs_placement ? 1 : 0);
     wait_ns(r, UINT64_MAX);
-    if (controller == c->self.id) {
-        controller_serve(c, r->packed.data, r->packed.size, on_response, r);
+    if (controller == cluster_self(c)) {
+        forwarder_of(c)->local.serve(c, r->packed.data, r->packed.size, on_response, r);
         return;
     }
     r->forward.data = r;
     const struct rpc_body body = {.packed_header = r->packed.data, .packed_header_size = r->packed.size};
-    int rc = rpc_request_send(c->options.rpc, &r->forward, controller, RPC_REQUEST_CONTROLLER, &body,
+    int rc = rpc_request_send(cluster_options(c)->rpc, &r->forward, controller, RPC_REQUEST_CONTROLLER, &body,
                               ATTEMPT_TIMEOUT_MS, on_forwarded);
     if (rc != 0) {
         on_response(r, rc, NULL);
@@ -182,22 +185,32 @@ static void step(struct forwarded_request *r, uint32_t controller)
     }
 }
 
+void requests_init(struct cluster *c, struct local_controller local)
+{
+    struct forwarder *f = forwarder_of(c);
+    f->local = local;
+    list_init(&f->requests);
+    fair_pool_init(&f->placing_attempts, cluster_env(c), cluster_options(c)->metrics,
+                   LIMIT_CONTROLLER_REQUESTS);
+}
+
 void requests_step(struct cluster *c)
 {
     uint32_t controller = cluster_controller(c);
-    LIST_FOR_EACH (node, &c->requests) {
+    LIST_FOR_EACH (node, &forwarder_of(c)->requests) {
         LIST_ITEM(node, struct forwarded_request, node)->is_due = true;
     }
     /* Each visited request moves to the end of the queue. This is safe even if a callback completes other
      * requests or adds new ones, which do not have is_due set. */
-    while (!list_empty(&c->requests)) {
-        struct forwarded_request *r = LIST_ITEM(list_first(&c->requests), struct forwarded_request, node);
+    while (!list_empty(&forwarder_of(c)->requests)) {
+        struct forwarded_request *r =
+            LIST_ITEM(list_first(&forwarder_of(c)->requests), struct forwarded_request, node);
         if (!r->is_due) {
             break;
         }
         r->is_due = false;
         list_remove(&r->node);
-        list_push(&c->requests, &r->node);
+        list_push(&forwarder_of(c)->requests, &r->node);
         step(r, controller);
     }
 }
@@ -218,13 +231,13 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
     size_t size = flotilla__controller_request__get_packed_size(request);
     flotilla__controller_request__pack(request, bytes_extend(&r->packed, size));
     r->cluster = c;
-    r->needs_placement = controller_needs_placement(request);
-    fair_hold_open(&r->slot, &c->placing_attempts,
+    r->needs_placement = forwarder_of(c)->local.needs_placement(request);
+    fair_hold_open(&r->slot, &forwarder_of(c)->placing_attempts,
                    request->requester[0] != '\0' ? request->requester : FAIR_EVERYONE);
-    r->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
+    r->deadline_ns = env_now_ns(cluster_env(c)) + timeout_ms * NS_PER_MS;
     r->done = done;
     r->data = data;
-    list_push(&c->requests, &r->node);
+    list_push(&forwarder_of(c)->requests, &r->node);
     wait_ns(r, UINT64_MAX);
     cluster_wake(c);
 }
@@ -251,8 +264,9 @@ const char *controller_failure_text(int error)
 
 void requests_close(struct cluster *c)
 {
-    while (!list_empty(&c->requests)) {
-        struct forwarded_request *r = LIST_ITEM(list_first(&c->requests), struct forwarded_request, node);
+    while (!list_empty(&forwarder_of(c)->requests)) {
+        struct forwarded_request *r =
+            LIST_ITEM(list_first(&forwarder_of(c)->requests), struct forwarded_request, node);
         r->uncertain = r->uncertain || r->is_attempting;
         complete(r, ERR_SHUTTING_DOWN, NULL);
     }

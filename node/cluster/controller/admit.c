@@ -1,9 +1,13 @@
 /* The controller's decisions about nodes that join. */
+#include "node/cluster/controller/controller_request.h"
 #include "node/cluster/nodes/encrypted_disks.h"
-#include "node/cluster/nodes/join.h"
+#include "node/cluster/peers/liveness.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/join.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -44,8 +48,8 @@ static void match_node(void *data, const Flotilla__NodeRecord *node)
 static int check_feature_level(struct controller_request *r, const Flotilla__JoinRequest *join)
 {
     const struct cluster *c = r->cluster;
-    uint32_t current = metadata_feature_level(c->metadata_log.metadata);
-    uint32_t level = c->prepared.wanted > current ? c->prepared.wanted : current;
+    uint32_t current = metadata_feature_level(cluster_metadata(c));
+    uint32_t level = prepared_of(c)->wanted > current ? prepared_of(c)->wanted : current;
     r->reply.joined_feature_level = level;
     if (join->min_feature_level <= current && join->max_feature_level >= level)
         return 0;
@@ -58,8 +62,7 @@ static int check_feature_level(struct controller_request *r, const Flotilla__Joi
 
 static int check_encryption(struct controller_request *r, const Flotilla__JoinRequest *join)
 {
-    const char *queue =
-        join->disks_encrypted ? NULL : encrypted_disks_user(r->cluster->metadata_log.metadata);
+    const char *queue = join->disks_encrypted ? NULL : encrypted_disks_user(cluster_metadata(r->cluster));
     if (queue == NULL)
         return 0;
     return controller_reject(
@@ -71,7 +74,7 @@ static int check_lost(struct controller_request *r, uint32_t id, const char *adv
 {
     if (cluster_host_alive(r->cluster, id))
         return controller_reject(r, ERR_NODE_MISMATCH, "node %" PRIu32 " is running at %.100s: %s", id,
-                                 metadata_node(r->cluster->metadata_log.metadata, id)->peer_address, advice);
+                                 metadata_node(cluster_metadata(r->cluster), id)->peer_address, advice);
     if (!cluster_node_down_for(r->cluster, id, lost_after_ns))
         return controller_reject(r, ERR_INTERRUPTED,
                                  "the controller waits to be sure that node %" PRIu32 " is down", id);
@@ -92,7 +95,7 @@ static int check_address(struct controller_request *r, const Flotilla__NodeRecor
  * are a majority without that node. */
 static int check_replaced(struct controller_request *r, uint32_t id)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     if (id == 0 || metadata_node_is_retired(m, id))
         return 0;
     if (metadata_host(m, id) == NULL)
@@ -103,7 +106,7 @@ static int check_replaced(struct controller_request *r, uint32_t id)
 
 static int check_new_id(struct controller_request *r, uint32_t id, uint32_t replaces)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     if (metadata_node_is_retired(m, id))
         return controller_reject(r, ERR_NODE_RETIRED,
                                  "node %" PRIu32
@@ -150,8 +153,8 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     const Flotilla__JoinRequest *join = found->join;
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     Flotilla__AddNode body = FLOTILLA__ADD_NODE__INIT;
-    const struct metadata *m = r->cluster->metadata_log.metadata;
-    if (env_sabotaged(r->cluster->env, SABOTAGE_NODE_ID_REUSED) && join->node_id == 0 &&
+    const struct metadata *m = cluster_metadata(r->cluster);
+    if (env_sabotaged(cluster_env(r->cluster), SABOTAGE_NODE_ID_REUSED) && join->node_id == 0 &&
         metadata_node_is_retired(m, found->highest_id + 1)) {
         r->reply.joined_node_id = found->highest_id + 1;
         return respond(r);
@@ -245,7 +248,7 @@ static const Flotilla__NodeRecord *find_sender(const struct metadata *m, const s
 
 bool admit_propose(struct controller_request *r)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     struct matches found = {.cluster = r->cluster, .join = r->request->join};
     if (check_feature_level(r, found.join) != 0 || check_encryption(r, found.join) != 0)
         return respond(r);
@@ -272,8 +275,8 @@ static void find_registered(void *data, const Flotilla__NodeRecord *host)
 void admit_step(struct cluster *c)
 {
     Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
-    struct activation found = {c->metadata_log.metadata, 0};
-    if (!c->controller.is_activating)
+    struct activation found = {cluster_metadata(c), 0};
+    if (!controller_state_of(c)->is_activating)
         metadata_each_host(found.metadata, find_registered, &found);
     if (found.host_id == 0)
         return;
@@ -281,7 +284,8 @@ void admit_step(struct cluster *c)
     body.state = NODE_ACTIVE;
     body.expected_state = NODE_JOINING;
     controller_propose_task(c, METADATA_COMMAND(SET_NODE_STATE, .set_node_state = &body),
-                            &c->controller.is_activating);
-    if (c->controller.is_activating)
-        LOG(c->logger, LOG_INFO, "activating a node that has joined", "node_id=%" PRIu32, body.node_id);
+                            &controller_state_of(c)->is_activating);
+    if (controller_state_of(c)->is_activating)
+        LOG(cluster_logger(c), LOG_INFO, "activating a node that has joined", "node_id=%" PRIu32,
+            body.node_id);
 }

@@ -2,9 +2,12 @@
  * are listed even before their first start. In a new cluster, it also raises the feature level and creates
  * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
-#include "node/cluster/nodes/join.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/upgrade/automatic.h"
+#include "node/cluster/upgrade/feature_levels.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +26,7 @@ static void on_done(struct metadata_log_proposal *p, int status)
     struct cluster *c = task->cluster;
     *task->in_flight = false;
     if (status == 0 && p->result != 0) {
-        LOG(c->logger, LOG_WARN, "a background command of the controller was rejected", "error=%s",
+        LOG(cluster_logger(c), LOG_WARN, "a background command of the controller was rejected", "error=%s",
             error_name(p->result));
     }
     free(task);
@@ -36,7 +39,8 @@ void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand 
     task->cluster = c;
     task->in_flight = in_flight;
     task->proposal.data = task;
-    if (metadata_log_propose(&c->metadata_log, &task->proposal, METADATA_ENTRY(command), on_done) == 0) {
+    if (metadata_log_propose(cluster_metadata_log(c), &task->proposal, METADATA_ENTRY(command), on_done) ==
+        0) {
         *in_flight = true;
     } else {
         free(task);
@@ -53,14 +57,14 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
     node.peer_address = address;
     body.node = &node;
     controller_propose_task(c, METADATA_COMMAND(REGISTER_NODE, .register_node = &body),
-                            &c->controller.is_registering);
+                            &controller_state_of(c)->is_registering);
 }
 
 static const struct peer_state *first_unknown(const struct cluster *c)
 {
     for (unsigned i = 0, hosts = peers_host_count(c); i < hosts; i++) {
-        if (peers_is_unregistered_founder(c, c->peers[i].id)) {
-            return &c->peers[i];
+        if (peers_is_unregistered_founder(c, peers_of(c)->entries[i].id)) {
+            return &peers_of(c)->entries[i];
         }
     }
     return NULL;
@@ -75,15 +79,15 @@ bool controller_knows_all_nodes(const struct cluster *c)
 static void register_peers(struct cluster *c)
 {
     const struct peer_state *peer = first_unknown(c);
-    if (peer != NULL && !c->controller.is_registering) {
+    if (peer != NULL && !controller_state_of(c)->is_registering) {
         register_peer(c, peer);
     }
 }
 
 bool controller_all_in_sync(const struct cluster *c)
 {
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        if (!raft_group_replica_in_sync(c->metadata_log.group, c->peers[i].id)) {
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        if (!raft_group_replica_in_sync(cluster_metadata_log(c)->group, peers_of(c)->entries[i].id)) {
             return false;
         }
     }
@@ -93,9 +97,11 @@ bool controller_all_in_sync(const struct cluster *c)
 /* A founder's rack and cores are unknown until it has registered itself, which also publishes its version. */
 static bool knows_layout(const struct cluster *c)
 {
-    const struct metadata *m = c->metadata_log.metadata;
-    for (unsigned i = 0; i < peers_host_count(c) && (c->self.rack[0] != '\0' || c->self.cores > 1); i++) {
-        const Flotilla__NodeRecord *node = metadata_node(m, c->peers[i].id);
+    const struct metadata *m = cluster_metadata(c);
+    for (unsigned i = 0; i < peers_host_count(c) &&
+                         (cluster_self_node(c)->rack[0] != '\0' || cluster_self_node(c)->cores > 1);
+         i++) {
+        const Flotilla__NodeRecord *node = metadata_node(m, peers_of(c)->entries[i].id);
         if (node == NULL || (node->rack[0] == '\0' && node->software[0] == '\0') ||
             (node->cores > 1 && !metadata_host_is_complete(m, node->id))) {
             return false;
@@ -106,12 +112,12 @@ static bool knows_layout(const struct cluster *c)
 
 static void create_offsets_topic(struct cluster *c)
 {
-    struct controller *controller = &c->controller;
+    struct controller *controller = controller_state_of(c);
     if (controller->is_creating_offsets || controller->is_placing ||
-        metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL) {
+        metadata_topic(cluster_metadata(c), OFFSETS_TOPIC) != NULL) {
         return;
     }
-    bool may_wait = env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns;
+    bool may_wait = env_now_ns(cluster_env(c)) - controller->since_ns < bootstrap_wait_ns;
     /* Being reachable is not enough: if the first controller crashes, a node that has stored nothing is
      * treated as wiped, and a partition with a majority of wiped replicas needs manual recovery. */
     if (!(controller_all_in_sync(c) && knows_layout(c)) && may_wait) {
@@ -121,12 +127,12 @@ static void create_offsets_topic(struct cluster *c)
     if (may_wait) {
         cluster_upgrade_automatically(c, cluster_available_feature_level(c));
     }
-    if (controller->is_upgrading) {
+    if (upgrades_of(c)->is_automatic) {
         return;
     }
     struct plan plan = {0};
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    if (plan_internal_topic(c, OFFSETS_TOPIC, c->options.offsets_partitions, &plan, &command) == 0) {
+    if (plan_internal_topic(c, OFFSETS_TOPIC, cluster_options(c)->offsets_partitions, &plan, &command) == 0) {
         controller_propose_task(c, &command, &controller->is_creating_offsets);
     }
     plan_free(&plan);
@@ -134,14 +140,14 @@ static void create_offsets_topic(struct cluster *c)
 
 void controller_step(struct cluster *c)
 {
-    struct controller *controller = &c->controller;
-    if (!c->metadata_log.is_ready) {
+    struct controller *controller = controller_state_of(c);
+    if (!cluster_metadata_log(c)->is_ready) {
         controller->since_ns = 0;
         controller_close(c); /* The senders of queued requests retry on the next controller. */
         return;
     }
     if (controller->since_ns == 0) {
-        controller->since_ns = env_now_ns(c->env);
+        controller->since_ns = env_now_ns(cluster_env(c));
     }
     register_peers(c);
     admit_step(c);

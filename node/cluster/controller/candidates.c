@@ -1,7 +1,9 @@
 /* Lists and checks the nodes that may receive new replicas; see candidates.h. */
 #include "node/cluster/controller/candidates.h"
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/peers/slow_disk.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
@@ -14,14 +16,16 @@ static void add_candidate(void *data, const Flotilla__NodeRecord *node)
     const struct cluster *c = candidates->cluster;
     if (node->state != NODE_ACTIVE)
         return;
-    const struct replica_count count = replica_counts_of_node(c->replica_counts, node->id);
+    const struct replica_count count =
+        replica_counts_of_node(controller_state_of(c)->replica_counts, node->id);
     candidates->nodes[candidates->count++] = (struct placement_node){
         .id = node->id,
         .rack = node->rack,
         .replicas = (unsigned)count.replicas,
         .leaders = (unsigned)count.leaders,
         /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
-        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
+        .capacity =
+            node->replica_capacity != 0 ? node->replica_capacity : cluster_self_node(c)->replica_capacity,
         .reserve =
             node->draining || !cluster_node_alive(c, node->id) || cluster_node_disk_is_slow(c, node->id),
     };
@@ -59,13 +63,13 @@ void candidates_note_target(struct candidates *candidates, const struct node_set
 
 struct candidates candidates_list(const struct cluster *c)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     struct candidates candidates = {
         .cluster = c,
         .next_group_id = metadata_next_group_id(m),
         .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
     };
-    replica_counts_update(c->replica_counts, m);
+    replica_counts_update(controller_state_of(c)->replica_counts, m);
     metadata_each_node(m, add_candidate, &candidates);
     const Flotilla__CloneJob *job = metadata_running_clone_job(m);
     for (size_t i = 0; job != NULL && i < job->n_source_groups; i++) {
@@ -106,7 +110,7 @@ int candidates_check_factor(struct controller_request *r, const struct candidate
 {
     unsigned nodes = candidates_count_hosts(candidates);
     unsigned most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
-    bool has_others = metadata_host_count(r->cluster->metadata_log.metadata) > nodes;
+    bool has_others = metadata_host_count(cluster_metadata(r->cluster)) > nodes;
     if (replicas >= 1 && replicas <= most)
         return 0;
     return controller_reject(r, ERR_INVALID_REPLICATION,
@@ -119,7 +123,7 @@ static const char node_is_full[] = "has as many replicas as its max-replicas all
 /* Returns the reason why the node cannot receive a replica, or NULL. */
 static const char *obstacle(const struct candidates *candidates, uint32_t id)
 {
-    const struct metadata *m = candidates->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(candidates->cluster);
     const Flotilla__NodeRecord *node = metadata_node(m, id);
     if (node == NULL)
         return metadata_node_is_retired(m, id) ? "has been removed from the cluster"
@@ -174,7 +178,7 @@ int candidates_parse_target(struct controller_request *r, const struct candidate
                             struct replica_list list, const struct partition_meta *p, struct node_set *target)
 {
     const struct node_set current = p != NULL ? partition_target(p) : (struct node_set){0};
-    const struct metadata *m = candidates->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(candidates->cluster);
     struct node_set requested = {0};
     *target = (struct node_set){0};
     if (list.count == 0 || list.count > PARTITION_REPLICAS_MAX)
@@ -192,7 +196,7 @@ int candidates_parse_target(struct controller_request *r, const struct candidate
                                      " has no core %" PRIu32,
                                      (int32_t)id, host_of_node(id), core_of_node(id));
         if (reason == node_is_full)
-            limit_reached(r->cluster->env, LIMIT_REPLICAS);
+            limit_reached(cluster_env(r->cluster), LIMIT_REPLICAS);
         if (reason != NULL) /* Kafka's node ids are signed. */
             return controller_reject(r, ERR_INVALID_ARGUMENT, "node %" PRId32 " %s", (int32_t)*named, reason);
         node_set_add(&requested, id);

@@ -3,6 +3,7 @@
 #ifndef CLUSTER_CONTROLLER_CANDIDATES_H
 #define CLUSTER_CONTROLLER_CANDIDATES_H
 
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
 

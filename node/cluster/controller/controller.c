@@ -5,12 +5,15 @@
 #include "node/cluster/controller/placement.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/cluster/nodes/join.h"
+#include "node/cluster/operations/pending.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/role/role.h"
+#include "node/cluster/role/role_state.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/unknown_fields.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,8 +60,8 @@ int controller_reject(struct controller_request *r, int code, const char *format
 
 int controller_reject_at_limit(struct controller_request *r, int code, unsigned limit)
 {
-    limit_reached(r->cluster->env, limit);
-    return controller_reject(r, code, "%s", limit_message(r->cluster->env, limit));
+    limit_reached(cluster_env(r->cluster), limit);
+    return controller_reject(r, code, "%s", limit_message(cluster_env(r->cluster), limit));
 }
 
 /* ---- proposing ---- */
@@ -79,7 +82,7 @@ static bool needs_private_topics(const Flotilla__CommandBatch *batch)
 static int read_schema_receipt(struct controller_request *r)
 {
     const struct schema_receipt *receipt =
-        schemas_receipt(r->cluster->metadata_log.metadata, r->request->change_schemas->id);
+        schemas_receipt(cluster_metadata(r->cluster), r->request->change_schemas->id);
     if (receipt == NULL) {
         return ERR_OUTCOME_UNKNOWN;
     }
@@ -100,11 +103,11 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     } else if (status == 0 && p->result != 0) {
         (void)controller_reject(r, p->result, "%s", cluster_error_text(c, p->result));
     } else if (status == 0 && r->summary[0] != '\0') {
-        LOG(c->logger, LOG_INFO, "metadata changed", "%s", r->summary);
+        LOG(cluster_logger(c), LOG_INFO, "metadata changed", "%s", r->summary);
     }
     if (status == 0 && p->result == 0 &&
         r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN) {
-        c->controller.joins_total++;
+        controller_state_of(c)->joins_total++;
     }
     if (status == 0 && p->result == 0 &&
         r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS) {
@@ -112,7 +115,7 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     }
     finish(r, status);
     if (placed) {
-        c->controller.is_placing = false;
+        controller_state_of(c)->is_placing = false;
         controller_place_next(c);
     }
 }
@@ -127,7 +130,7 @@ static bool propose_entry(struct controller_request *r, const Flotilla__Metadata
     }
     r->proposal.data = r;
     if (rc == 0) {
-        rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, entry, on_applied);
+        rc = metadata_log_propose(cluster_metadata_log(r->cluster), &r->proposal, entry, on_applied);
     }
     if (rc == ERR_TOO_LARGE) {
         (void)controller_reject_at_limit(r, rc, LIMIT_METADATA_BYTES);
@@ -145,17 +148,17 @@ bool controller_propose(struct controller_request *r, const Flotilla__MetadataCo
 
 void controller_respond(struct controller_request *r)
 {
-    r->reply.version = metadata_version(r->cluster->metadata_log.metadata);
+    r->reply.version = metadata_version(cluster_metadata(r->cluster));
     finish(r, 0);
 }
 
 static bool propose_command(struct controller_request *r)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     Flotilla__MetadataCommand command = *r->request->command;
     uint8_t salt_secret[SALT_SECRET_SIZE];
     if (metadata_needs_salt_secret(m, &command)) {
-        env_random_bytes(r->cluster->env, salt_secret, sizeof salt_secret);
+        env_random_bytes(cluster_env(r->cluster), salt_secret, sizeof salt_secret);
         command.salt_secret = (ProtobufCBinaryData){sizeof salt_secret, salt_secret};
     }
     r->reply.error = command_check(&(struct command_check){m, &r->error}, &command);
@@ -181,9 +184,9 @@ static enum plan_result plan_schemas(struct controller_request *r, struct plan *
                                      Flotilla__MetadataCommand *command)
 {
     (void)plan;
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     Flotilla__ChangeSchemas *change = r->request->change_schemas;
-    if (env_sabotaged(r->cluster->env, SABOTAGE_SCHEMA_REVISION_IGNORED)) {
+    if (env_sabotaged(cluster_env(r->cluster), SABOTAGE_SCHEMA_REVISION_IGNORED)) {
         change->revision = metadata_schema_revision(m, change->subject);
     }
     r->reply.error = schemas_check(m, change, &r->error);
@@ -232,8 +235,8 @@ static struct controller_request *dequeue(struct controller *controller)
  * every queued retry of a request, even after its sender has given up. */
 static void reject_overdue(struct cluster *c)
 {
-    struct controller *controller = &c->controller;
-    uint64_t now = env_now_ns(c->env);
+    struct controller *controller = controller_state_of(c);
+    uint64_t now = env_now_ns(cluster_env(c));
     while (!list_empty(&controller->placing) &&
            now - first_queued(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
         finish(dequeue(controller), ERR_OVERLOADED);
@@ -244,13 +247,13 @@ static void enqueue_placement(struct controller_request *r)
 {
     struct cluster *c = r->cluster;
     reject_overdue(c);
-    if (!limit_admits(c->env, LIMIT_PLACEMENTS, c->controller.placing_count + 1)) {
+    if (!limit_admits(cluster_env(c), LIMIT_PLACEMENTS, controller_state_of(c)->placing_count + 1)) {
         finish(r, ERR_OVERLOADED);
         return;
     }
-    r->queued_ns = env_now_ns(c->env);
-    list_push(&c->controller.placing, &r->node);
-    c->controller.placing_count++;
+    r->queued_ns = env_now_ns(cluster_env(c));
+    list_push(&controller_state_of(c)->placing, &r->node);
+    controller_state_of(c)->placing_count++;
     controller_place_next(c);
 }
 
@@ -258,7 +261,7 @@ static void enqueue_placement(struct controller_request *r)
  * time, and a topic that was placed earlier would permanently have too few replicas. */
 void controller_place_next(struct cluster *c)
 {
-    struct controller *controller = &c->controller;
+    struct controller *controller = controller_state_of(c);
     reject_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
            !list_empty(&controller->placing)) {
@@ -283,7 +286,7 @@ static bool topic_id_matches(const struct controller_request *r, const struct to
 static void serve_delete(struct controller_request *r)
 {
     const char *name = r->request->delete_topic;
-    const struct topic_meta *topic = metadata_topic(r->cluster->metadata_log.metadata, name);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(r->cluster), name);
     if (topic == NULL || !topic_id_matches(r, topic)) {
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
         controller_respond(r);
@@ -309,7 +312,7 @@ static void serve_delete(struct controller_request *r)
 static void serve_register(struct controller_request *r)
 {
     Flotilla__RegisterNode *body = r->request->register_node;
-    if (body->node == NULL || (metadata_node(r->cluster->metadata_log.metadata, body->node->id) == NULL &&
+    if (body->node == NULL || (metadata_node(cluster_metadata(r->cluster), body->node->id) == NULL &&
                                !peers_is_unregistered_founder(r->cluster, body->node->id))) {
         (void)controller_reject(
             r, ERR_NOT_FOUND,
@@ -325,12 +328,12 @@ static void serve_register(struct controller_request *r)
 static void serve_raise_level(struct controller_request *r)
 {
     Flotilla__RaiseFeatureLevel *body = r->request->raise_feature_level;
-    if (body->level > r->cluster->self.max_feature_level) {
+    if (body->level > cluster_self_node(r->cluster)->max_feature_level) {
         (void)controller_reject(r, ERR_UPGRADE_BLOCKED,
-                                "node %" PRIu32 " is too old for feature level %" PRIu32, r->cluster->self.id,
-                                body->level);
+                                "node %" PRIu32 " is too old for feature level %" PRIu32,
+                                cluster_self(r->cluster), body->level);
     }
-    if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->metadata_log.metadata)) {
+    if (r->reply.error != 0 || body->level <= metadata_feature_level(cluster_metadata(r->cluster))) {
         controller_respond(r);
         return;
     }
@@ -351,12 +354,18 @@ static void on_leadership_confirmed(struct read_index_req *read, int status)
 static void serve_read_version(struct controller_request *r)
 {
     r->read.data = r;
-    if (raft_group_read_index(r->cluster->metadata_log.group, &r->read, on_leadership_confirmed) != 0) {
+    if (raft_group_read_index(cluster_metadata_log(r->cluster)->group, &r->read, on_leadership_confirmed) !=
+        0) {
         finish(r, ERR_NOT_LEADER);
     }
 }
 
 /* ---- the table of requests ---- */
+
+static void serve_describe_balance(struct controller_request *r)
+{
+    controller_state_of(r->cluster)->describe_balance(r);
+}
 
 #define REQUEST(NAME) [FLOTILLA__CONTROLLER_REQUEST__REQUEST_##NAME]
 
@@ -377,7 +386,7 @@ static const struct request_type request_types[] = {
     REQUEST(REMOVE_DEAD_NODE) = {.serve = leave_serve_remove_dead},
     REQUEST(RAISE_FEATURE_LEVEL) = {.serve = serve_raise_level},
     REQUEST(READ_VERSION) = {.serve = serve_read_version},
-    REQUEST(DESCRIBE_BALANCE) = {.serve = balancer_serve_report},
+    REQUEST(DESCRIBE_BALANCE) = {.serve = serve_describe_balance},
 };
 
 const struct request_type *request_type_of(const Flotilla__ControllerRequest *request)
@@ -430,7 +439,7 @@ static void serve(struct controller_request *r)
 void controller_serve(struct cluster *c, const void *request, size_t size, controller_response_cb cb,
                       void *data)
 {
-    if (!c->metadata_log.is_ready || c->phase != CLUSTER_RUNNING) {
+    if (!cluster_metadata_log(c)->is_ready || cluster_phase(c) != CLUSTER_RUNNING) {
         cb(data, ERR_NOT_LEADER, NULL);
         return;
     }
@@ -451,8 +460,8 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
 
 void controller_close(struct cluster *c)
 {
-    while (!list_empty(&c->controller.placing)) {
-        finish(dequeue(&c->controller), ERR_NOT_LEADER);
+    while (!list_empty(&controller_state_of(c)->placing)) {
+        finish(dequeue(controller_state_of(c)), ERR_NOT_LEADER);
     }
 }
 

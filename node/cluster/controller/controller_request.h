@@ -3,7 +3,8 @@
 #ifndef CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 #define CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 
-#include "node/cluster/internal.h"
+#include "node/cluster/controller/controller.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include <stdarg.h>
 
 struct controller_request {
@@ -84,7 +85,22 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
                         Flotilla__MetadataCommand *command);
 void plan_free(struct plan *plan);
 
-/* ---- moves/reassign_plan.c ---- */
+/* ---- admit.c ---- */
+
+/* Decides a join on the controller, and returns like controller_propose. The caller must serve joins one at a
+ * time, and only when all bootstrap members are in the metadata. */
+bool admit_propose(struct controller_request *r);
+/* Activates the joining nodes that have registered. Runs on the controller. */
+void admit_step(struct cluster *c);
+
+/* ---- plan_leave.c ---- */
+
+/* Returns true if a command was proposed, and otherwise has responded. The request must come from the
+ * placement queue, so that it sees the effect of every earlier decommission and new topic. */
+bool leave_serve_decommission(struct controller_request *r);
+void leave_serve_remove_dead(struct controller_request *r);
+
+/* ---- reassign_plan.c ---- */
 
 /* These serve a request from the placement queue, and return true if they proposed a command. */
 bool reassign_propose_moves(struct controller_request *r);

@@ -1,8 +1,14 @@
 /* Describes the nodes to voter_plan.c, and starts the step that it returns. Nothing is remembered between the
  * steps, so a new controller continues where the previous one stopped. */
 #include "node/cluster/controller/metadata_members.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/controller/controller.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/peers/liveness.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/replicas/leadership_policy.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -18,13 +24,13 @@ struct survey {
 
 static struct member_view *add_view(struct survey *s, uint32_t id)
 {
-    const struct raft_group *group = s->cluster->metadata_log.group;
+    const struct raft_group *group = cluster_metadata_log(s->cluster)->group;
     struct member_view *view = &s->nodes[s->count++];
     *view = (struct member_view){.id = id, .rack = ""};
-    view->only_learns = core_of_node(id) != 0 && !env_sabotaged(s->cluster->env, SABOTAGE_CORE_VOTES);
+    view->only_learns = core_of_node(id) != 0 && !env_sabotaged(cluster_env(s->cluster), SABOTAGE_CORE_VOTES);
     if (raft_group_has_replica(group, id)) {
         view->role = raft_group_has_voter(group, id) ? ROLE_VOTER : ROLE_LEARNER;
-        view->is_ready = id == s->cluster->self.id || raft_group_replica_is_ready(group, id);
+        view->is_ready = id == cluster_self(s->cluster) || raft_group_replica_is_ready(group, id);
     }
     return view;
 }
@@ -32,7 +38,7 @@ static struct member_view *add_view(struct survey *s, uint32_t id)
 static void add_node(void *data, const Flotilla__NodeRecord *node)
 {
     struct survey *s = data;
-    uint64_t delay_ms = s->cluster->options.voter_replace_delay_ms;
+    uint64_t delay_ms = cluster_options(s->cluster)->voter_replace_delay_ms;
     struct member_view *view = add_view(s, node->id);
     view->state = node->state;
     view->rack = node->rack;
@@ -49,7 +55,7 @@ static bool add_retired_members(struct survey *s)
 {
     const struct metadata *m = cluster_metadata(s->cluster);
     unsigned count;
-    const uint32_t *members = raft_group_replicas(s->cluster->metadata_log.group, &count);
+    const uint32_t *members = raft_group_replicas(cluster_metadata_log(s->cluster)->group, &count);
     for (unsigned i = 0; i < count; i++) {
         if (metadata_node(m, members[i]) != NULL)
             continue;
@@ -68,14 +74,14 @@ static struct voter_step plan(struct cluster *c)
     struct voter_step step = {VOTER_WAIT, 0};
     size_t retired;
     unsigned members;
-    (void)raft_group_replicas(c->metadata_log.group, &members);
+    (void)raft_group_replicas(cluster_metadata_log(c)->group, &members);
     s.nodes = memory_alloc((metadata_node_count(cluster_metadata(c)) + members) * sizeof *s.nodes);
     (void)metadata_retired_nodes(cluster_metadata(c), &retired);
     metadata_each_node(cluster_metadata(c), add_node, &s);
     if (add_retired_members(&s))
         step = voter_plan_next(&(struct members_view){.nodes = s.nodes,
                                                       .count = s.count,
-                                                      .leader = c->self.id,
+                                                      .leader = cluster_self(c),
                                                       .is_as_founded = retired == 0 && !s.has_joined_node});
     free(s.nodes);
     return step;
@@ -84,8 +90,8 @@ static struct voter_step plan(struct cluster *c)
 /* Returns true if the step has started. Otherwise a later check plans again. */
 static bool start(struct cluster *c, struct voter_step step)
 {
-    struct raft_group *group = c->metadata_log.group;
-    struct leader_state *led = &c->leadership.metadata_log;
+    struct raft_group *group = cluster_metadata_log(c)->group;
+    struct leader_state *led = &leadership_of(c)->metadata_log;
     switch (step.action) {
     case VOTER_ADD_LEARNER:
         return raft_group_change_member(group, MEMBER_ADD_LEARNER, step.node_id) == 0;
@@ -94,7 +100,7 @@ static bool start(struct cluster *c, struct voter_step step)
     case VOTER_REMOVE:
         return raft_group_change_member(group, MEMBER_REMOVE, step.node_id) == 0;
     case VOTER_TRANSFER:
-        return !led->is_moving && env_now_ns(c->env) >= led->not_before_ns &&
+        return !led->is_moving && env_now_ns(cluster_env(c)) >= led->not_before_ns &&
                leadership_move(c, group, led, step.node_id);
     case VOTER_WAIT:
         break;
@@ -108,22 +114,18 @@ void metadata_members_step(struct cluster *c)
                                         [VOTER_PROMOTE] = "promote",
                                         [VOTER_REMOVE] = "remove",
                                         [VOTER_TRANSFER] = "transfer_leadership"};
-    struct metadata_members *state = &c->metadata_members;
-    if (!c->metadata_log.is_ready || !controller_knows_all_nodes(c) || c->leadership.transfer_all.is_active ||
-        raft_group_settled_members_index(c->metadata_log.group) == 0)
+    struct metadata_members *state = metadata_members_of(c);
+    if (!cluster_metadata_log(c)->is_ready || !controller_knows_all_nodes(c) ||
+        leadership_of(c)->transfer_all.is_active ||
+        raft_group_settled_members_index(cluster_metadata_log(c)->group) == 0)
         return;
     struct voter_step step = plan(c);
-    uint64_t now = env_now_ns(c->env);
+    uint64_t now = env_now_ns(cluster_env(c));
     bool is_repeated = step.action == state->last_step.action && step.node_id == state->last_step.node_id;
     if ((is_repeated && now - state->last_step_ns < repeat_pause_ns) || !start(c, step))
         return;
     state->last_step = step;
     state->last_step_ns = now;
-    LOG(c->logger, LOG_INFO, "changing the members of the metadata log", "step=%s node_id=%" PRIu32,
+    LOG(cluster_logger(c), LOG_INFO, "changing the members of the metadata log", "step=%s node_id=%" PRIu32,
         names[step.action], step.node_id);
-}
-
-bool cluster_node_votes(const struct cluster *c, uint32_t node_id)
-{
-    return c->metadata_log.group != NULL && raft_group_has_voter(c->metadata_log.group, node_id);
 }

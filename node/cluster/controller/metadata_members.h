@@ -2,6 +2,7 @@
 #ifndef CLUSTER_CONTROLLER_METADATA_MEMBERS_H
 #define CLUSTER_CONTROLLER_METADATA_MEMBERS_H
 
+#include "node/cluster/common/parts.h"
 #include "node/cluster/nodes/voter_plan.h"
 
 struct cluster;
@@ -11,8 +12,11 @@ struct metadata_members {
     uint64_t last_step_ns;
 };
 
+static inline struct metadata_members *metadata_members_of(const struct cluster *c)
+{
+    return cluster_parts(c)->metadata_members;
+}
+
 void metadata_members_step(struct cluster *c);
-/* Returns true if the node votes on the metadata, according to this node's replica of the metadata log. */
-bool cluster_node_votes(const struct cluster *c, uint32_t node_id);
 
 #endif

@@ -1,6 +1,7 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/queues/state_memory.h"
+#include "node/cluster/operations/pending.h"
 #include "node/env/core_count.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
@@ -20,7 +21,7 @@ static const char *inherited_value(const struct controller_request *r, const str
                                    const char *name)
 {
     const struct topic_config_key *key = topic_config_key(name);
-    return key != NULL ? topic_cluster_default(r->cluster->metadata_log.metadata, topic, key) : NULL;
+    return key != NULL ? topic_cluster_default(cluster_metadata(r->cluster), topic, key) : NULL;
 }
 
 /* Fills plan->setting_list and checks the configuration that the topic would have. List operations are
@@ -75,12 +76,12 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
 /* Every attached queue gets state for each new partition. */
 static int check_queue_memory(struct controller_request *r, const struct topic_meta *topic, uint32_t added)
 {
-    struct env *env = r->cluster->env;
+    struct env *env = cluster_env(r->cluster);
     const char *account = r->request->requester;
     if (account[0] == '\0') {
         return 0;
     }
-    uint64_t bytes = queue_memory_after_growth(r->cluster->metadata_log.metadata, account, topic, added);
+    uint64_t bytes = queue_memory_after_growth(cluster_metadata(r->cluster), account, topic, added);
     if (limit_admits(env, LIMIT_USER_ENTRY_BYTES, bytes / env_core_count(env))) {
         return 0;
     }
@@ -124,7 +125,7 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
-    const struct topic_meta *topic = metadata_topic(r->cluster->metadata_log.metadata, request->name);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(r->cluster), request->name);
     if (check_alter(r, topic) != 0 || plan_settings(r, topic, plan) != 0) {
         return PLAN_RESPOND;
     }

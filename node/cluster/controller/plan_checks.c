@@ -57,7 +57,7 @@ size_t plan_label_bytes(const struct metadata *m)
 static int check_label_space(struct controller_request *r, const struct topic_meta *before,
                              const struct settings *after, const struct management *management)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     struct label_usage usage;
     struct error error;
     if (measure_labels(after, &usage, &error) != 0) {
@@ -71,12 +71,13 @@ static int check_label_space(struct controller_request *r, const struct topic_me
     struct label_sum sum = {m, before->owner, bytes - replaced, 0};
     metadata_each_topic(m, add_label_bytes, &sum);
     if (r->request->requester[0] != '\0' &&
-        sum.own > plan_owner_share(limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES), sum.others)) {
-        limit_share_reached(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES, sum.owner);
+        sum.own >
+            plan_owner_share(limit_value(cluster_env(r->cluster), LIMIT_TOPIC_LABEL_BYTES), sum.others)) {
+        limit_share_reached(cluster_env(r->cluster), LIMIT_TOPIC_LABEL_BYTES, sum.owner);
         return controller_reject(r, ERR_INVALID_CONFIG,
                                  "the user has its share of the limit topic_label_bytes; remove labels");
     }
-    if (sum.own + sum.others > limit_value(r->cluster->env, LIMIT_TOPIC_LABEL_BYTES)) {
+    if (sum.own + sum.others > limit_value(cluster_env(r->cluster), LIMIT_TOPIC_LABEL_BYTES)) {
         return controller_reject_at_limit(r, ERR_INVALID_CONFIG, LIMIT_TOPIC_LABEL_BYTES);
     }
     return 0;
@@ -87,7 +88,7 @@ static int check_change(struct controller_request *r, const struct topic_meta *p
                         const struct settings *after)
 {
     struct error error;
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     int rc = metadata_streams_permit(m, planned, planned->partition_count, after, &error);
     if (rc == 0) {
         const struct topic_config config = topic_effective_config(planned, after, metadata_defaults(m));
@@ -128,7 +129,7 @@ int plan_check_topic(struct controller_request *r, const struct topic_meta *plan
     const char *subjects = settings_get_text(&after, TOPIC_SUBJECTS);
     if (rc == 0 && subjects != NULL) {
         const char *problem;
-        rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects,
+        rc = topic_subjects_check(cluster_metadata(r->cluster), planned, subjects,
                                   settings_get_text(&after, TOPIC_REPUBLISH), &problem);
         rc = rc != 0 ? controller_reject(r, rc, TOPIC_SUBJECTS ": %s", problem) : 0;
     }
@@ -154,12 +155,12 @@ int plan_check_settings(struct controller_request *r, struct topic_config *confi
 
 int plan_check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
 {
-    size_t total = metadata_partition_count(r->cluster->metadata_log.metadata);
+    size_t total = metadata_partition_count(cluster_metadata(r->cluster));
     if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
         return controller_reject(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
                                  partitions, TOPIC_PARTITIONS_MAX);
     }
-    if (total + added > limit_value(r->cluster->env, LIMIT_PARTITIONS)) {
+    if (total + added > limit_value(cluster_env(r->cluster), LIMIT_PARTITIONS)) {
         return controller_reject_at_limit(r, ERR_INVALID_PARTITIONS, LIMIT_PARTITIONS);
     }
     return 0;

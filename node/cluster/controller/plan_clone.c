@@ -4,13 +4,14 @@
 #include "node/cluster/metadata/archive/clone_job.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/operations/pending.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 static int check_copy(struct controller_request *r, const Flotilla__CloneJob *job)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     struct error error;
     if (!clone_job_is_valid(job)) {
         return controller_reject(r, ERR_PROTOCOL, "the job is malformed");
@@ -83,9 +84,9 @@ static int place_copy(struct controller_request *r, struct plan *plan, Flotilla_
     for (size_t i = 0; rc == 0 && i < job->n_source_groups; i++) {
         assign_replicas(job, clone_job_partition(job, i), &plan->records[i]);
     }
-    complete_topic(r->cluster->env, job->topic, replicas);
+    complete_topic(cluster_env(r->cluster), job->topic, replicas);
     if (job->inbox != NULL) {
-        complete_topic(r->cluster->env, job->inbox, replicas);
+        complete_topic(cluster_env(r->cluster), job->inbox, replicas);
     }
     return rc;
 }
@@ -94,7 +95,7 @@ enum plan_result plan_clone(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command)
 {
     Flotilla__ChangeClone *change = r->request->change_clone;
-    const Flotilla__CloneJob *known = metadata_clone_job(r->cluster->metadata_log.metadata);
+    const Flotilla__CloneJob *known = metadata_clone_job(cluster_metadata(r->cluster));
     if (change->change_case == FLOTILLA__CHANGE_CLONE__CHANGE__NOT_SET) {
         (void)controller_reject(r, ERR_UNSUPPORTED, "the controller does not know this change");
         return PLAN_RESPOND;

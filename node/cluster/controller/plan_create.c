@@ -1,6 +1,7 @@
 /* Plans the creation of topics: those of clients, the internal ones, and the private topics of queues. */
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/operations/pending.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include <inttypes.h>
@@ -23,7 +24,7 @@ struct factor {
 /* Limits a default replication factor to the number of hosts. */
 static struct factor default_factor(const struct cluster *c, uint32_t usual)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     uint32_t nodes = 0;
     metadata_each_node(m, count_active, &nodes);
     if (usual <= nodes) {
@@ -34,18 +35,18 @@ static struct factor default_factor(const struct cluster *c, uint32_t usual)
 
 static uint32_t requested_partitions(const struct cluster *c, uint32_t requested)
 {
-    const struct defaults *defaults = metadata_defaults(c->metadata_log.metadata);
-    return requested != 0
-               ? requested
-               : defaults_for_creation(defaults, DEFAULT_PARTITIONS,
-                                       c->options.default_partitions != 0 ? c->options.default_partitions
-                                                                          : BUILT_IN_PARTITIONS);
+    const struct defaults *defaults = metadata_defaults(cluster_metadata(c));
+    return requested != 0 ? requested
+                          : defaults_for_creation(defaults, DEFAULT_PARTITIONS,
+                                                  cluster_options(c)->default_partitions != 0
+                                                      ? cluster_options(c)->default_partitions
+                                                      : BUILT_IN_PARTITIONS);
 }
 
 static struct factor requested_factor(const struct cluster *c, uint32_t requested)
 {
-    const struct defaults *defaults = metadata_defaults(c->metadata_log.metadata);
-    uint32_t usual = defaults_for_creation(defaults, DEFAULT_REPLICAS, c->options.default_replicas);
+    const struct defaults *defaults = metadata_defaults(cluster_metadata(c));
+    uint32_t usual = defaults_for_creation(defaults, DEFAULT_REPLICAS, cluster_options(c)->default_replicas);
     struct factor factor = requested != 0 ? (struct factor){requested, 0} : default_factor(c, usual);
     /* A majority of two is both of them, so two replicas would stop with either node. */
     if ((requested != 0 ? requested : usual) == 2) {
@@ -78,7 +79,7 @@ int plan_check_create(struct controller_request *r, const Flotilla__CreateTopicP
         return controller_reject(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
     }
     if (topic_name_is_internal(request->name) ||
-        metadata_lacks_events_topic(r->cluster->metadata_log.metadata, request->name)) {
+        metadata_lacks_events_topic(cluster_metadata(r->cluster), request->name)) {
         return controller_reject(r, ERR_INVALID_TOPIC, "%s is internal: the cluster creates it automatically",
                                  request->name);
     }
@@ -90,7 +91,7 @@ int plan_check_create(struct controller_request *r, const Flotilla__CreateTopicP
     if (request->id.len != TOPIC_ID_SIZE) {
         return controller_reject(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
     }
-    struct topic_config config = metadata_defaults(r->cluster->metadata_log.metadata)->topic;
+    struct topic_config config = metadata_defaults(cluster_metadata(r->cluster))->topic;
     int rc = plan_check_settings(r, &config, request->config, request->n_config);
     struct topic_meta planned = {.config = config, .partition_count = (uint32_t)request->n_assignment};
     if (planned.partition_count == 0) {
@@ -152,7 +153,7 @@ static enum plan_result plan_create_internal(struct controller_request *r, struc
                                              Flotilla__MetadataCommand *command)
 {
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
-    const struct topic_meta *existing = metadata_topic(r->cluster->metadata_log.metadata, request->name);
+    const struct topic_meta *existing = metadata_topic(cluster_metadata(r->cluster), request->name);
     if (existing != NULL) {
         plan_fill_reply(r, existing->id, existing->partition_count, plan_topic_factor(existing));
         return PLAN_RESPOND;
@@ -186,7 +187,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     if (plan_check_create(r, request) != 0) {
         return PLAN_RESPOND;
     }
-    const struct topic_meta *existing = metadata_topic(c->metadata_log.metadata, request->name);
+    const struct topic_meta *existing = metadata_topic(cluster_metadata(c), request->name);
     if (existing != NULL) {
         return respond_to_existing(r, existing);
     }
@@ -218,8 +219,9 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                    "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
                    added.count, added.replicas);
     if (added.replicas > factor.replicas) {
-        LOG(c->logger, LOG_INFO, "a topic gets three replicas instead of two, so that it tolerates a failure",
-            "topic=%s", request->name);
+        LOG(cluster_logger(c), LOG_INFO,
+            "a topic gets three replicas instead of two, so that it tolerates a failure", "topic=%s",
+            request->name);
     }
     return PLAN_PROPOSE;
 }
@@ -240,7 +242,7 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
     if (rc != 0) {
         return rc;
     }
-    topic_id_generate(c->env, id);
+    topic_id_generate(cluster_env(c), id);
     fill_create(plan, name, id, partitions, command);
     plan->topic.internal = true;
     plan->topic.wanted_replicas = factor.wanted;
@@ -266,7 +268,7 @@ static int place_private_topic(struct controller_request *r, struct candidates *
     int rc = plan_place_within_share(r, candidates, &plan, &added, h);
     if (rc == 0) {
         Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
-        topic_id_generate(c->env, plan.topic_id);
+        topic_id_generate(cluster_env(c), plan.topic_id);
         topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan.topic_id};
         topic.partitions = plan.record_list;
         topic.n_partitions = create->partitions;
@@ -282,14 +284,14 @@ static struct holdings *holdings_for(const struct candidates *candidates, const 
                                      struct bytes *known)
 {
     const struct queue_meta *q =
-        metadata_queue_by_id(candidates->cluster->metadata_log.metadata, create->inbox_of);
+        metadata_queue_by_id(cluster_metadata(candidates->cluster), create->inbox_of);
     const char *user = create->queue != NULL ? create->queue->user : q != NULL ? q->user : NULL;
     if (!create->has_share) {
         return NULL;
     }
     for (size_t at = 0; at < known->size; at += sizeof(struct holdings)) {
         struct holdings *h = (void *)(known->data + at);
-        if (plan_is_same_owner(candidates->cluster->metadata_log.metadata, h->owner, user)) {
+        if (plan_is_same_owner(cluster_metadata(candidates->cluster), h->owner, user)) {
             return h;
         }
     }

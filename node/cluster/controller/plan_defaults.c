@@ -127,10 +127,10 @@ static int check_defaults(struct controller_request *r, const struct settings *s
         rc = topic_config_check(&defaults.topic, &error);
     }
     if (rc == 0) {
-        rc = check_replicas(r->cluster->metadata_log.metadata, &defaults, &error);
+        rc = check_replicas(cluster_metadata(r->cluster), &defaults, &error);
     }
     if (rc == 0) {
-        metadata_each_topic(r->cluster->metadata_log.metadata, check_topic, &check);
+        metadata_each_topic(cluster_metadata(r->cluster), check_topic, &check);
     }
     defaults_close(&defaults);
     return rc != 0 ? controller_reject_with(r, &error) : check.status;
@@ -141,7 +141,7 @@ enum plan_result plan_defaults(struct controller_request *r, struct plan *plan,
 {
     const Flotilla__AlterDefaultsPlan *request = r->request->alter_defaults;
     struct error error;
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     plan->default_settings = kept_settings(&metadata_defaults(m)->settings, request->replace);
     int rc = change_settings(m, &plan->default_settings, request, &error);
     if (rc != 0) {

@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 size_t plan_owner_share(size_t capacity, size_t others)
@@ -19,7 +20,7 @@ bool plan_is_same_owner(const struct metadata *m, const char *a, const char *b)
 
 struct holdings plan_holdings_of(const struct candidates *candidates, const char *owner)
 {
-    const struct replica_counts *counts = candidates->cluster->replica_counts;
+    const struct replica_counts *counts = controller_state_of(candidates->cluster)->replica_counts;
     const struct replica_count total = replica_counts_of_owner(counts, owner, 0);
     struct holdings h = {.owner = owner, .partitions = total.partitions, .bytes = total.bytes};
     for (unsigned i = 0; i < candidates->count; i++) {
@@ -30,14 +31,14 @@ struct holdings plan_holdings_of(const struct candidates *candidates, const char
 
 static int check_metadata_share(struct controller_request *r, const struct holdings *h, uint32_t added)
 {
-    size_t total = metadata_partition_count(r->cluster->metadata_log.metadata);
-    size_t share = plan_owner_share(limit_value(r->cluster->env, LIMIT_PARTITIONS),
+    size_t total = metadata_partition_count(cluster_metadata(r->cluster));
+    size_t share = plan_owner_share(limit_value(cluster_env(r->cluster), LIMIT_PARTITIONS),
                                     total > h->partitions ? total - h->partitions : 0);
     if ((added == 0 || h->partitions + added <= share) &&
         cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * PLACED_RECORD_BYTES)) {
         return 0;
     }
-    limit_share_reached(r->cluster->env,
+    limit_share_reached(cluster_env(r->cluster),
                         h->partitions + added > share ? LIMIT_PARTITIONS : LIMIT_METADATA_BYTES, h->owner);
     return controller_reject(r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
                              "the user has its share of the limit partitions or metadata_bytes; "
@@ -72,7 +73,7 @@ int plan_place_within_share(struct controller_request *r, struct candidates *can
     if (rc != ERR_INVALID_PARTITIONS) {
         return rc;
     }
-    limit_share_reached(r->cluster->env, LIMIT_REPLICAS, h->owner);
+    limit_share_reached(cluster_env(r->cluster), LIMIT_REPLICAS, h->owner);
     return controller_reject(r, rc, "within the user's share, %s", error_describe(&r->error));
 }
 

@@ -1,4 +1,5 @@
 /* Places the partitions that a request adds; see plan_internal.h. */
+#include "node/cluster/common/cluster_op.h"
 #include "node/cluster/controller/plan_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
@@ -43,7 +44,7 @@ int plan_place_partitions(struct candidates *candidates, struct plan *plan, uint
 {
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
     int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
-    if (rc == 0 && env_sabotaged(candidates->cluster->env, SABOTAGE_HOST_IGNORED)) {
+    if (rc == 0 && env_sabotaged(cluster_env(candidates->cluster), SABOTAGE_HOST_IGNORED)) {
         sabotage_hosts(candidates, &plan->partitions[0]);
     }
     if (rc == 0) {
@@ -75,7 +76,7 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
             fullest = host;
         }
     }
-    limit_reached(r->cluster->env, LIMIT_REPLICAS);
+    limit_reached(cluster_env(r->cluster), LIMIT_REPLICAS);
     return controller_reject(
         r, ERR_INVALID_PARTITIONS,
         "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %s"
@@ -87,13 +88,13 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
 struct candidates plan_list_candidates(const struct cluster *c)
 {
     struct candidates candidates = candidates_list(c);
-    if (metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) == NULL) {
+    if (metadata_topic(cluster_metadata(c), OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
             unsigned cores = 0;
             for (unsigned k = 0; k < candidates.count; k++) {
                 cores += nodes_share_host(candidates.nodes[i].id, candidates.nodes[k].id);
             }
-            candidates.nodes[i].replicas += (c->options.offsets_partitions + cores - 1) / cores;
+            candidates.nodes[i].replicas += (cluster_options(c)->offsets_partitions + cores - 1) / cores;
         }
     }
     return candidates;

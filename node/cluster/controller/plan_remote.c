@@ -28,7 +28,7 @@ static int check_turning_on(const struct cluster *c, const struct topic_meta *to
     if (topic->internal || topic->queue_id != 0)
         return error_set(error, ERR_INVALID_CONFIG, "remote.storage.enable=true: %s stays on the disks",
                          topic->internal ? "an internal topic" : "the private topic of a queue");
-    if (!c->has_archive)
+    if (!cluster_has_archive(c))
         return error_set(
             error, ERR_INVALID_CONFIG,
             "remote.storage.enable=true needs a bucket, but this cluster has none; set `archive` "
@@ -39,7 +39,7 @@ static int check_turning_on(const struct cluster *c, const struct topic_meta *to
 static int check_turning_off(const struct cluster *c, const struct topic_config *after, struct error *error)
 {
     /* Other nodes may have uploaded records although this one lacks `archive`. */
-    bool may_have_records = c->has_archive || metadata_archive(c->metadata_log.metadata)->remote.len > 0;
+    bool may_have_records = cluster_has_archive(c) || metadata_archive(cluster_metadata(c))->remote.len > 0;
     if (after->deletes_remote_on_disable || !may_have_records)
         return 0;
     return error_set(
@@ -88,7 +88,7 @@ int plan_check_remote(const struct cluster *c, const struct topic_meta *topic,
                       const struct topic_config *after, struct error *error)
 {
     const struct topic_config before =
-        topic_effective_config(topic, &topic->settings, metadata_defaults(c->metadata_log.metadata));
+        topic_effective_config(topic, &topic->settings, metadata_defaults(cluster_metadata(c)));
     if (!after->wants_remote_storage)
         return before.wants_remote_storage ? check_turning_off(c, after, error) : 0;
 

@@ -2,6 +2,7 @@
  * factor, and proposes SetTargets. They pass through the placement queue, so the nodes' counts are current.
  */
 #include "node/base/id_map.h"
+#include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/candidates.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/env/limit_usage.h"
@@ -30,7 +31,7 @@ struct reassignment {
 static void reassignment_init(struct reassignment *a, struct controller_request *r, size_t capacity)
 {
     *a = (struct reassignment){.request = r,
-                               .metadata = r->cluster->metadata_log.metadata,
+                               .metadata = cluster_metadata(r->cluster),
                                .candidates = candidates_list(r->cluster),
                                .command = FLOTILLA__SET_TARGETS__INIT,
                                .targets = memory_zalloc((capacity + 1) * sizeof *a->targets)};
@@ -80,7 +81,7 @@ static void add_target(struct reassignment *a, const struct partition_meta *p,
 
 static const struct topic_meta *find_topic(struct controller_request *r, ProtobufCBinaryData id)
 {
-    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(r->cluster);
     const struct topic_meta *topic = id.len == TOPIC_ID_SIZE ? metadata_topic_by_id(m, id.data) : NULL;
     if (topic == NULL)
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "%s", error_text(ERR_UNKNOWN_TOPIC));
@@ -203,15 +204,15 @@ static int plan_change(struct reassignment *a, const Flotilla__PartitionChangePl
 /* Turns the request's rejection into that of one change. The request frees it. */
 static void reject_only_change(struct controller_request *r, size_t position)
 {
-    size_t size = strlen(r->message) + 1;
+    size_t size = strlen(r->error.message) + 1;
     Flotilla__RejectedChange *rejected = memory_alloc(sizeof *rejected + size);
     flotilla__rejected_change__init(rejected);
     rejected->position = (uint32_t)position;
     rejected->error = r->reply.error;
-    rejected->message = memcpy(rejected + 1, r->message, size);
+    rejected->message = memcpy(rejected + 1, r->error.message, size);
     r->reply.rejected_changes[r->reply.n_rejected_changes++] = rejected;
     r->reply.error = 0;
-    r->message[0] = '\0';
+    error_clear(&r->error);
 }
 
 bool reassign_propose_moves(struct controller_request *r)
@@ -305,7 +306,7 @@ static int plan_factor(struct reassignment *a, const struct topic_meta *topic, c
     if (target.nodes.count > replicas)
         reduce_target(a, p, &target.nodes, replicas);
     if (!placement_extend(a->candidates.nodes, a->candidates.count, &target.nodes, replicas)) {
-        limit_reached(a->request->cluster->env, LIMIT_REPLICAS);
+        limit_reached(cluster_env(a->request->cluster), LIMIT_REPLICAS);
         return controller_reject(a->request, ERR_INVALID_REPLICATION,
                                  "%" PRIu32
                                  " replicas do not fit: no node has capacity for partition %" PRIu32

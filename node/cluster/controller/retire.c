@@ -1,7 +1,11 @@
 /* The controller's background work for leaving nodes. The balancer moves their replicas and
  * metadata_members.c takes their votes; this file lowers the replication factors that could not be kept, and
  * retires each host once its cores hold nothing. */
-#include "node/cluster/internal.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/controller/controller.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -83,10 +87,10 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
         if (p->own_factor == 0 && target.count > body.wanted_replicas)
             body.wanted_replicas = target.count;
     }
-    LOG(c->logger, LOG_INFO, "lowering a replication factor to the remaining nodes", "topic=%s replicas=%u",
-        topic->name, size);
+    LOG(cluster_logger(c), LOG_INFO, "lowering a replication factor to the remaining nodes",
+        "topic=%s replicas=%u", topic->name, size);
     controller_propose_task(c, METADATA_COMMAND(SET_TARGETS, .set_targets = &body),
-                            &c->departures.is_proposing);
+                            &departures_of(c)->is_proposing);
     free(body.targets);
     free(items);
 }
@@ -109,17 +113,18 @@ static void retire(struct cluster *c, uint32_t node_id)
     body.n_node_ids = 1;
     body.node_ids = &node_id;
     body.only_if_vacated = true;
-    LOG(c->logger, LOG_INFO, "retiring a node that holds nothing", "node_id=%" PRIu32, node_id);
+    LOG(cluster_logger(c), LOG_INFO, "retiring a node that holds nothing", "node_id=%" PRIu32, node_id);
     controller_propose_task(c, METADATA_COMMAND(RETIRE_NODES, .retire_nodes = &body),
-                            &c->departures.is_proposing);
+                            &departures_of(c)->is_proposing);
 }
 
 void departures_step(struct cluster *c)
 {
     const struct metadata *m = cluster_metadata(c);
     struct retirement_scan scan = {.cluster = c};
-    uint64_t now = env_now_ns(c->env);
-    if (!c->metadata_log.is_ready || c->departures.is_proposing || now < c->departures.not_before_ns)
+    uint64_t now = env_now_ns(cluster_env(c));
+    if (!cluster_metadata_log(c)->is_ready || departures_of(c)->is_proposing ||
+        now < departures_of(c)->not_before_ns)
         return;
     metadata_each_host(m, count_node, &scan);
     if (!scan.has_leaving || scan.active == 0)
@@ -127,12 +132,12 @@ void departures_step(struct cluster *c)
     if (scan.may_shrink)
         metadata_each_stored_topic(m, find_too_wide, &scan);
     /* The removal of the node's vote must be committed, not only appended. */
-    if (scan.too_wide == NULL && raft_group_settled_members_index(c->metadata_log.group) != 0)
+    if (scan.too_wide == NULL && raft_group_settled_members_index(cluster_metadata_log(c)->group) != 0)
         metadata_each_host(m, find_vacated, &scan);
     if (scan.too_wide != NULL)
         shrink_topic(c, scan.too_wide, scan.active);
     else if (scan.vacated != 0)
         retire(c, scan.vacated);
-    if (!c->departures.is_proposing)
-        c->departures.not_before_ns = now + scan_pause_ns;
+    if (!departures_of(c)->is_proposing)
+        departures_of(c)->not_before_ns = now + scan_pause_ns;
 }

@@ -6,7 +6,6 @@
 #include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>
 
-struct cluster;
 struct logger;
 struct metadata;
 struct partition_meta;
@@ -19,9 +18,6 @@ struct log_floor {
     bool allows_small_jump; /* False for the logs of queues and coordinators, which rely on unique offsets. */
 };
 
-/* Returns the body of the command RECORD_LOSS, which may be repeated. `known_ms` is a time that has certainly
- * passed, and `end_offset` the highest known end of a log; either may be 0. */
-Flotilla__Loss loss_describe(const struct cluster *c, int64_t known_ms, int64_t end_offset);
 /* Returns true if the last loss in all logs came after another history had this time and highest offset. */
 bool loss_covers(const struct metadata *m, int64_t time_ms, int64_t end_offset);
 /* Logs a warning if the time of a loss that `m` is about to apply is evidently wrong. */
@@ -34,8 +30,6 @@ void loss_apply(struct metadata *m, const Flotilla__Loss *loss);
  * log stands for those of all coordinators, and ends the transactions, group memberships and receipts. */
 void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss);
 struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition);
-/* Returns this node's setting unsafe-offset-jump. */
-int64_t loss_offset_jump(const struct cluster *c);
 
 /* Returns an offset above `end_offset`, and above all that the lost continuations of a log with that end have
  * reached by the cluster time `time_ms`. */

@@ -1,8 +1,8 @@
 /* Applies the commands for the table of losses; see recovery/known_losses.h. */
+#include "node/cluster/metadata/loss_table.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/record.h"
-#include "node/cluster/recovery/known_losses.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

@@ -24,6 +24,7 @@ enum {
     TOPIC_ID_SIZE = 16,
     TOPIC_NAME_MAX = 249,
     PARTITION_REPLICAS_MAX = 7, /* The largest replication factor. */
+    INTERNAL_REPLICAS = 3,      /* That of the internal topics, if there are enough nodes. */
     /* The most nodes that a partition names during a move: its target and its current members. */
     PARTITION_NODES_MAX = PARTITION_REPLICAS_MAX + NODE_SET_MAX,
     CLUSTER_HOSTS_MAX = 128,
@@ -126,7 +127,7 @@ struct topic_meta {
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;
-    /* Lost records may have had any lower offset, so no new record gets one (recovery/loss.h). */
+    /* Lost records may have had any lower offset, so no new record gets one (loss.h). */
     int64_t offset_floor;
     int64_t offset_jump; /* If not 0, the operator has chosen to skip only this many offsets instead. */
     /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */

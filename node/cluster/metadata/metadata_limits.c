@@ -1,7 +1,7 @@
 /* Measures the metadata's tables; see metadata_limits.h. */
 #include "node/cluster/metadata/metadata_limits.h"
+#include "node/cluster/metadata/loss_table.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/recovery/known_losses.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"

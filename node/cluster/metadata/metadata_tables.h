@@ -62,7 +62,7 @@ struct recovery_tables {
     int64_t loss_ms;              /* The time of the loss that has set it. */
 };
 
-/* See recovery/known_losses.h. */
+/* See loss_table.h. */
 struct loss_table {
     Flotilla__KnownLoss **items; /* Sorted by id. */
     size_t count;
@@ -184,7 +184,7 @@ bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id);
 /* Fails a running job that has a replica on the node. */
 void clone_note_retired(struct metadata *m, uint32_t node_id);
 
-/* ---- recovery/tables.c ---- */
+/* ---- recovery_tables.c ---- */
 
 /* Fills `record`, which then points into `r`. Returns it, or NULL if there is nothing to store. */
 Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,

@@ -1,6 +1,6 @@
 /* One token bucket for all that this node sends, and one for each receiving host. */
-#include "node/cluster/cluster.h"
 #include "node/cluster/moves/move_rates.h"
+#include "node/cluster/common/view.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"

@@ -1,6 +1,6 @@
 /* Sends the operations of reassign.h to the controller, where reassign_plan.c serves them. */
-#include "node/cluster/internal.h"
 #include "node/cluster/moves/reassign.h"
+#include "node/cluster/operations/pending.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -3,6 +3,7 @@
 #ifndef CLUSTER_NODES_CORES_H
 #define CLUSTER_NODES_CORES_H
 
+#include "node/cluster/common/parts.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -14,6 +15,11 @@ struct cores {
     bool is_requesting;
     uint64_t not_before_ns; /* Earliest time for the next check of a surplus core. */
 };
+
+static inline struct cores *own_cores_of(const struct cluster *c)
+{
+    return cluster_parts(c)->own_cores;
+}
 
 void cores_step(struct cluster *c);
 /* Returns true if this is core 0, and a core that its host wants has not registered yet. */

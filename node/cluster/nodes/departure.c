@@ -1,5 +1,5 @@
 /* Describes how far a node's removal has come, and why it does not advance. Any node can do this. */
-#include "node/cluster/internal.h"
+#include "node/cluster/common/view.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/nodes/leave.h"
 #include "proto/error.h"

@@ -1,7 +1,10 @@
 /* Serves a joining node on the member that it has connected to. */
 #include "node/cluster/nodes/join.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/peers/peers.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,8 +38,8 @@ static void finish(struct join *j)
     struct cluster *c = j->cluster;
     char quoted[sizeof j->message + 64];
     if (j->response.error != 0)
-        LOG_LIMITED(&c->joins.log_limit, env_now_ms(c->env), j->sender, c->logger, LOG_WARN,
-                    "rejected a join", "from=%s reason=%s", j->sender,
+        LOG_LIMITED(&joins_of(c)->log_limit, env_now_ms(cluster_env(c)), j->sender, cluster_logger(c),
+                    LOG_WARN, "rejected a join", "from=%s reason=%s", j->sender,
                     logger_quote(quoted, sizeof quoted, j->message));
     rpc_join_respond(j->call, &j->response.base);
     free(j);
@@ -59,11 +62,12 @@ static void accept_node(struct join *j, const Flotilla__ControllerResponse *repl
     Flotilla__JoinResponse *response = &j->response;
     response->version = PEER_PROTOCOL_VERSION;
     response->node_id = reply->joined_node_id;
-    response->cluster_id = c->id;
+    response->cluster_id = (char *)cluster_id(c);
     response->feature_level = reply->joined_feature_level;
     response->address_version = reply->joined_address_version;
     response->members = list->pointers;
-    for (const struct peer_state *peer = c->peers; peer < c->peers + peers_host_count(c); peer++) {
+    for (const struct peer_state *peer = peers_of(c)->entries;
+         peer < peers_of(c)->entries + peers_host_count(c); peer++) {
         if (peer->id == response->node_id || response->n_members == CLUSTER_HOSTS_MAX)
             continue;
         size_t i = response->n_members++;
@@ -82,7 +86,7 @@ static void on_decided(void *data, int status, const Flotilla__ControllerRespons
 {
     (void)uncertain; /* The joining node repeats its request in any case. */
     struct join *j = data;
-    j->cluster->joins.pending--;
+    joins_of(j->cluster)->pending--;
     if (status == 0 && reply->error == 0) {
         accept_node(j, reply);
         return;
@@ -100,7 +104,7 @@ static int check_sender(struct join *j, const struct rpc_join_sender *sender,
                         const Flotilla__JoinRequest *request)
 {
     const struct cluster *c = j->cluster;
-    if (!sender->is_encrypted && !c->options.accepts_plaintext_joins)
+    if (!sender->is_encrypted && !cluster_options(c)->accepts_plaintext_joins)
         return reject(
             j, ERR_PERMISSION,
             "the cluster enforces access control, which a node without credentials would bypass: give "
@@ -108,7 +112,7 @@ static int check_sender(struct join *j, const struct rpc_join_sender *sender,
     if (sender->certified_id != 0 && request->node_id != sender->certified_id)
         return reject(j, ERR_PERMISSION, "the certificate belongs to node %" PRIu32 ", not to node %" PRIu32,
                       sender->certified_id, request->node_id);
-    if (request->cluster_id[0] != '\0' && strcmp(request->cluster_id, c->id) != 0)
+    if (request->cluster_id[0] != '\0' && strcmp(request->cluster_id, cluster_id(c)) != 0)
         return reject(
             j, ERR_CLUSTER_MISMATCH,
             "the node at this address does not belong to cluster \"%.64s\": check join and cluster-id",
@@ -134,24 +138,24 @@ static int check_addresses(struct join *j, const struct rpc_join_sender *sender,
         return reject(j, ERR_INVALID_CONFIG,
                       "other machines cannot reach this node at %.100s: set its advertise-host",
                       peer_address);
-    if (parse_peer_address(c->self.peer_address, &own) && host_is_loopback(own.host))
+    if (parse_peer_address(cluster_self_node(c)->peer_address, &own) && host_is_loopback(own.host))
         return reject(j, ERR_INVALID_CONFIG,
                       "other machines cannot reach node %" PRIu32
                       " at %.100s: restart that node with advertise-host "
                       "set to its machine's name or address",
-                      host_of_node(c->self.id), c->self.peer_address);
+                      host_of_node(cluster_self(c)), cluster_self_node(c)->peer_address);
     return 0;
 }
 
 static int check_cluster(struct join *j)
 {
     const struct cluster *c = j->cluster;
-    if (c->phase != CLUSTER_RUNNING || metadata_node(c->metadata_log.metadata, c->self.id) == NULL)
+    if (cluster_phase(c) != CLUSTER_RUNNING || metadata_node(cluster_metadata(c), cluster_self(c)) == NULL)
         return reject(j, ERR_INTERRUPTED,
                       "node %" PRIu32 " is starting or stopping, or waits for the other nodes",
-                      host_of_node(c->self.id));
-    if (!limit_admits(c->env, LIMIT_JOINS, c->joins.pending + 1))
-        return reject(j, ERR_OVERLOADED, "%s", limit_message(c->env, LIMIT_JOINS));
+                      host_of_node(cluster_self(c)));
+    if (!limit_admits(cluster_env(c), LIMIT_JOINS, joins_of(c)->pending + 1))
+        return reject(j, ERR_OVERLOADED, "%s", limit_message(cluster_env(c), LIMIT_JOINS));
     return 0;
 }
 
@@ -183,7 +187,7 @@ void join_handle_request(void *data, struct rpc_join_call *call, const struct rp
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN;
     request.join = flotilla__join_request__unpack(NULL, received->header_size, received->header);
     if (check(j, sender, request.join) == 0) {
-        c->joins.pending++;
+        joins_of(c)->pending++;
         request_send(c, &request, JOIN_TIMEOUT_MS, on_decided, j);
     } else {
         finish(j);

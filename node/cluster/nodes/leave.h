@@ -39,4 +39,10 @@ int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct
 /* Returns true if so many of the partition's voters are retired that it can never elect a leader again. */
 bool partition_lost_majority(const struct metadata *m, const struct partition_meta *p);
 
+enum { TOPIC_LABEL_SIZE = 100 };
+
+/* Writes "topic NAME", or "queue NAME" for a private topic, to `label` and returns it. */
+const char *topic_label(const struct metadata *m, const struct topic_meta *topic,
+                        char label[TOPIC_LABEL_SIZE]);
+
 #endif

@@ -1,6 +1,7 @@
 /* Counts the logs that need a node for their majority; see stop_check.h. */
-#include "node/cluster/internal.h"
 #include "node/cluster/nodes/stop_check.h"
+#include "node/cluster/nodes/leave.h"
+#include "node/cluster/peers/peers.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -15,9 +16,9 @@ struct stop_inspection {
 /* A stopping node stays in sync while it transfers its leaderships and waits for its clients. */
 static bool can_be_relied_on(const struct cluster *c, uint64_t raft_group_id, uint32_t node_id)
 {
-    return cluster_node_alive(c, node_id) && !rpc_peer_status(c->options.rpc, node_id).is_stopping &&
-           (consensus_in_sync(c->options.consensus, raft_group_id, node_id) ||
-            env_sabotaged(c->env, SABOTAGE_LAGGARD_COUNTED));
+    return cluster_node_alive(c, node_id) && !rpc_peer_status(cluster_options(c)->rpc, node_id).is_stopping &&
+           (consensus_in_sync(cluster_options(c)->consensus, raft_group_id, node_id) ||
+            env_sabotaged(cluster_env(c), SABOTAGE_LAGGARD_COUNTED));
 }
 
 static bool needs_node(const struct stop_inspection *in, uint64_t raft_group_id,
@@ -63,7 +64,7 @@ int cluster_check_stop(const struct cluster *c, uint32_t node_id, struct stop_ch
         return ERR_LEADER_NOT_AVAILABLE;
     if (metadata_host(cluster_metadata(c), node_id) == NULL)
         return ERR_NOT_FOUND;
-    if (needs_node(&in, METADATA_GROUP_ID, &c->tracking.voters) && count_log(check, &c->tracking.voters))
+    if (needs_node(&in, METADATA_GROUP_ID, &peers_of(c)->voters) && count_log(check, &peers_of(c)->voters))
         (void)snprintf(check->example, sizeof check->example, "the cluster metadata");
     metadata_each_stored_topic(cluster_metadata(c), inspect_topic, &in);
     return 0;

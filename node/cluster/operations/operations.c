@@ -2,13 +2,18 @@
  * waits until this node has applied the change, so the caller can rely on the change as soon as the operation
  * succeeds. A change of definitions also waits until no other node can miss it (peer_wait.h). Creating or
  * altering a topic then waits for its partition leaders, and draining waits until the node leads nothing. */
-#include "node/cluster/internal.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/management_record.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
+#include "node/cluster/operations/pending.h"
+#include "node/cluster/operations/queue_batches.h"
 #include "node/cluster/operations/schema_changes.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/routing/peer_wait.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,10 +72,11 @@ __attribute__((format(printf, 3, 4))) static void finish(struct controller_opera
     va_end(arguments);
     op->status = status;
     if (status != 0 && o->kind == OPERATION_RAISE_LEVEL) {
-        upgrade_report_incomplete(op);
+        op->status = ERR_TIMED_OUT; /* The request may have had an effect. */
+        operation_warn_no_rollback(op);
     }
     list_remove(&o->node);
-    env_timer_stop(o->cluster->env, &o->timer);
+    env_timer_stop(cluster_env(o->cluster), &o->timer);
     peer_wait_release(o->peers);
     free(o->read_data);
     free(o);
@@ -102,10 +108,10 @@ static void count_led(void *data, const struct topic_meta *topic)
 static struct leadership_count leadership_of(const struct cluster *c, uint32_t node_id)
 {
     struct leadership_count count = {.cluster = c, .node_id = node_id};
-    metadata_each_stored_topic(c->metadata_log.metadata, count_led, &count);
+    metadata_each_stored_topic(cluster_metadata(c), count_led, &count);
     if (host_of_node(cluster_controller(c)) == node_id) {
         count.led++;
-        count.immovable += c->tracking.voters.count == 1 ? 1 : 0;
+        count.immovable += peers_of(c)->voters.count == 1 ? 1 : 0;
     }
     return count;
 }
@@ -152,7 +158,7 @@ static bool have_leaders(struct controller_operation *o, const struct topic_meta
 
 static void check_leaders(struct controller_operation *o, bool is_late)
 {
-    const struct topic_meta *topic = metadata_topic_by_id(o->cluster->metadata_log.metadata, o->op->topic_id);
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(o->cluster), o->op->topic_id);
     if (topic == NULL) {
         finish(o, ERR_UNKNOWN_TOPIC, "topic %s was deleted during the operation", o->name);
         return;
@@ -175,9 +181,9 @@ static bool changes_definitions(const struct controller_operation *o)
         return false;
     case OPERATION_CREATE:
     case OPERATION_DELETE:
-        return !env_sabotaged(o->cluster->env, SABOTAGE_TOPIC_CHANGE_UNAWAITED);
+        return !env_sabotaged(cluster_env(o->cluster), SABOTAGE_TOPIC_CHANGE_UNAWAITED);
     case OPERATION_CHANGE_SCHEMAS:
-        return !env_sabotaged(o->cluster->env, SABOTAGE_STALE_CONTRACT);
+        return !env_sabotaged(cluster_env(o->cluster), SABOTAGE_STALE_CONTRACT);
     default:
         return true;
     }
@@ -209,9 +215,9 @@ static void finish_rejected(struct controller_operation *o)
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
 static void check(struct controller_operation *o, bool is_late)
 {
-    if (metadata_version(o->cluster->metadata_log.metadata) < o->version) {
+    if (metadata_version(cluster_metadata(o->cluster)) < o->version) {
         /* A failed metadata replica will never catch up. */
-        if (is_late || o->cluster->metadata_log.has_failed) {
+        if (is_late || cluster_metadata_log(o->cluster)->has_failed) {
             finish(o, ERR_TIMED_OUT, "%s change is committed, but this node has not caught up with it yet",
                    o->has_conflict ? "a conflicting" : "the");
         }
@@ -257,20 +263,20 @@ static void check(struct controller_operation *o, bool is_late)
 
 void operations_step(struct cluster *c)
 {
-    LIST_FOR_EACH (node, &c->operations) {
+    LIST_FOR_EACH (node, &operations_of(c)->pending) {
         LIST_ITEM(node, struct controller_operation, node)->is_due = true;
     }
     /* Each visited operation moves to the end of the queue. This is safe even if a callback finishes other
      * operations or starts new ones, which do not have is_due set. */
-    while (!list_empty(&c->operations)) {
+    while (!list_empty(&operations_of(c)->pending)) {
         struct controller_operation *o =
-            LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
+            LIST_ITEM(list_first(&operations_of(c)->pending), struct controller_operation, node);
         if (!o->is_due) {
             break;
         }
         o->is_due = false;
         list_remove(&o->node);
-        list_push(&c->operations, &o->node);
+        list_push(&operations_of(c)->pending, &o->node);
         if (o->has_response) {
             check(o, false);
         }
@@ -328,21 +334,22 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         return;
     }
     if (o->kind == OPERATION_CREATE && !o->has_conflict && response->replicas == 2) {
-        LOG(o->cluster->logger, LOG_WARN, "a topic with two replicas tolerates no failure; use three",
+        LOG(cluster_logger(o->cluster), LOG_WARN, "a topic with two replicas tolerates no failure; use three",
             "topic=%s", o->name);
     }
     o->version = response->version;
     o->has_response = true;
-    uint64_t now = env_now_ns(o->cluster->env);
-    env_timer_start(o->cluster->env, &o->timer, o->deadline_ns > now ? o->deadline_ns - now : 0, on_deadline);
+    uint64_t now = env_now_ns(cluster_env(o->cluster));
+    env_timer_start(cluster_env(o->cluster), &o->timer, o->deadline_ns > now ? o->deadline_ns - now : 0,
+                    on_deadline);
     cluster_wake(o->cluster);
 }
 
 void operations_close(struct cluster *c)
 {
-    while (!list_empty(&c->operations)) {
+    while (!list_empty(&operations_of(c)->pending)) {
         struct controller_operation *o =
-            LIST_ITEM(list_first(&c->operations), struct controller_operation, node);
+            LIST_ITEM(list_first(&operations_of(c)->pending), struct controller_operation, node);
         if (o->kind == OPERATION_CHANGE_ACCESS && o->peers != NULL) {
             finish_access_change(o);
         } else {
@@ -365,23 +372,23 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
 {
     timeout_ms = timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS;
     if (cb != NULL) /* Otherwise this is a later phase of a pending operation. */
-        cluster_op_begin(op, c->env, cb);
+        cluster_op_begin(op, cluster_env(c), cb);
     op->private_ = o;
     o->cluster = c;
     o->op = op;
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
-    o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
-    list_push(&c->operations, &o->node);
+    o->deadline_ns = env_now_ns(cluster_env(c)) + timeout_ms * NS_PER_MS;
+    list_push(&operations_of(c)->pending, &o->node);
     struct error rejection;
     op->status = request_check_size(request, &rejection);
     if (op->status == 0) {
-        op->status = metadata_log_check_level(&c->metadata_log, &request->base, &rejection);
+        op->status = metadata_log_check_level(cluster_metadata_log(c), &request->base, &rejection);
     }
     if (op->status != 0) {
         async_explain_with(&op->async, &rejection);
         /* The callback must not run inside this call. */
-        env_timer_start(c->env, &o->timer, 0, on_rejected);
+        env_timer_start(cluster_env(c), &o->timer, 0, on_rejected);
         async_submitted(&op->async);
         return;
     }
@@ -400,8 +407,8 @@ static struct controller_operation *submit_as(struct cluster *c, struct cluster_
 {
     struct controller_operation *o = memory_zalloc(sizeof *o);
     Flotilla__MetadataCommand identified = *command;
-    if (kind == OPERATION_CHANGE_ACCESS && !env_sabotaged(c->env, SABOTAGE_ACCESS_CHANGE_REPEATED)) {
-        env_random_bytes(c->env, &identified.id, sizeof identified.id);
+    if (kind == OPERATION_CHANGE_ACCESS && !env_sabotaged(cluster_env(c), SABOTAGE_ACCESS_CHANGE_REPEATED)) {
+        env_random_bytes(cluster_env(c), &identified.id, sizeof identified.id);
     }
     Flotilla__ControllerRequest request = request_for_command(&identified);
     request.only_check = op->only_check;
@@ -493,7 +500,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     Flotilla__CreateTopicPlan plan = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
     struct setting_changes settings;
     changes_fill(&settings, config, config_count);
-    topic_id_generate(c->env, op->topic_id);
+    topic_id_generate(cluster_env(c), op->topic_id);
     plan.name = (char *)name;
     plan.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, op->topic_id};
     plan.partitions = partitions;
@@ -541,7 +548,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
     request.if_unused = op->if_unused;
     request.removal = op->removal;
     /* Include the topic id: the request may be delayed, and the name may belong to a new topic by then. */
-    const struct topic_meta *topic = metadata_topic(c->metadata_log.metadata, name);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(c), name);
     if (topic != NULL) {
         request.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     }
@@ -637,7 +644,7 @@ void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const stru
     Flotilla__ChangeSchemas body = FLOTILLA__CHANGE_SCHEMAS__INIT;
     struct arena arena;
     arena_init(&arena, SIZE_MAX);
-    env_random_bytes(c->env, &body.id, sizeof body.id);
+    env_random_bytes(cluster_env(c), &body.id, sizeof body.id);
     body.action = change->action;
     body.subject = (char *)change->subject;
     body.revision = change->revision;
@@ -679,4 +686,12 @@ void operation_read_response(struct cluster_op *op,
     struct controller_operation *o = op->private_;
     o->read = read;
     o->read_data = data;
+}
+
+void operation_warn_no_rollback(struct cluster_op *op)
+{
+    async_explain(
+        &op->async,
+        "the upgrade is incomplete and rollback is no longer possible; run the upgrade again (%.168s)",
+        op->error->message);
 }

@@ -5,14 +5,19 @@
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
  * (metadata/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
  * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
-#include "node/cluster/internal.h"
+#include "node/cluster/operations/queue_batches.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/metadata_limits.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/operations/operations.h"
 #include "node/cluster/role/role.h"
 #include "node/cluster/routing/peer_wait.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,10 +70,10 @@ static void explain(const struct cluster *c, const struct change *change, const 
     if (b != NULL && b->is_too_large)
         limit = LIMIT_METADATA_BYTES;
     else if (op->status == ERR_TOO_LARGE)
-        limit = metadata_exceeded_limit(c->metadata_log.metadata, change->record, cluster_time_ms(c));
+        limit = metadata_exceeded_limit(cluster_metadata(c), change->record, cluster_time_ms(c));
     if (limit != LIMIT_IDS) {
-        limit_reached(c->env, limit);
-        text = limit_message(c->env, limit);
+        limit_reached(cluster_env(c), limit);
+        text = limit_message(cluster_env(c), limit);
     }
     async_explain_text(&op->async, text);
 }
@@ -86,7 +91,7 @@ static void complete(struct cluster *c, struct change *change, const struct queu
 
 static struct change *take_waiting(struct cluster *c)
 {
-    struct change *change = first_change(&c->queues.waiting);
+    struct change *change = first_change(&batches_of(c)->waiting);
     list_remove(&change->node);
     fair_hold_close(&change->hold);
     return change;
@@ -95,7 +100,8 @@ static struct change *take_waiting(struct cluster *c)
 /* Fails the waiting changes whose deadline is at or before `time_ns`. */
 static void fail_waiting(struct cluster *c, uint64_t time_ns, int status)
 {
-    while (!list_empty(&c->queues.waiting) && first_change(&c->queues.waiting)->deadline_ns <= time_ns) {
+    while (!list_empty(&batches_of(c)->waiting) &&
+           first_change(&batches_of(c)->waiting)->deadline_ns <= time_ns) {
         struct change *change = take_waiting(c);
         change->op->status = status;
         complete(c, change, NULL);
@@ -105,14 +111,14 @@ static void fail_waiting(struct cluster *c, uint64_t time_ns, int status)
 static void complete_rejected(struct cluster *c)
 {
     struct list rejected; /* A callback may add another one. */
-    list_move(&c->queues.rejected, &rejected);
+    list_move(&batches_of(c)->rejected, &rejected);
     while (!list_empty(&rejected))
         complete(c, first_change(&rejected), NULL);
 }
 
 static void on_rejections_due(struct env_timer *timer)
 {
-    complete_rejected(container_of(timer, struct cluster, queues.rejection_timer));
+    complete_rejected(container_of(timer, struct queue_batches, rejection_timer)->cluster);
 }
 
 static void set_status(struct queue_batch *b, int status)
@@ -125,13 +131,13 @@ static bool awaits_refresh(const struct cluster *c, const struct change *change)
 {
     return change->op->status == 0 &&
            change->record->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_PUT_POLICY &&
-           metadata_vhost_is_stale(c->metadata_log.metadata, change->record->put_policy->vhost);
+           metadata_vhost_is_stale(cluster_metadata(c), change->record->put_policy->vhost);
 }
 
 /* A change has succeeded even if further ones keep its virtual host stale until the deadline. */
 static void complete_refreshed(struct cluster *c, uint64_t time_ns)
 {
-    struct list *list = &c->queues.refreshing; /* No callback changes it. */
+    struct list *list = &batches_of(c)->refreshing; /* No callback changes it. */
     for (struct list *node = list_first(list), *next; node != list; node = next) {
         struct change *change = LIST_ITEM(node, struct change, node);
         next = node->next;
@@ -143,12 +149,12 @@ static void complete_refreshed(struct cluster *c, uint64_t time_ns)
 static void complete_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
-    c->queues.batch = NULL;
+    batches_of(c)->batch = NULL;
     while (!list_empty(&b->changes)) {
         struct change *change = first_change(&b->changes);
         if (awaits_refresh(c, change)) {
             list_remove(&change->node);
-            list_push(&c->queues.refreshing, &change->node);
+            list_push(&batches_of(c)->refreshing, &change->node);
         } else {
             complete(c, change, b);
         }
@@ -162,7 +168,7 @@ static bool read_receipt(struct queue_batch *b)
 {
     const struct cluster *c = b->cluster;
     const Flotilla__QueueReceipt *receipt =
-        metadata_queue_receipt(c->metadata_log.metadata, rpc_session(c->options.rpc));
+        metadata_queue_receipt(cluster_metadata(c), rpc_session(cluster_options(c)->rpc));
     if (receipt == NULL || receipt->sequence != b->sequence || receipt->n_errors != b->count)
         return false;
     size_t i = 0;
@@ -180,7 +186,7 @@ static void check_batch(struct queue_batch *b)
     if (b->peers == NULL)
         return;
     if (!peer_wait_is_done(b->peers) || !read_receipt(b)) {
-        if (env_now_ns(c->env) < b->deadline_ns && !c->metadata_log.has_failed)
+        if (env_now_ns(cluster_env(c)) < b->deadline_ns && !cluster_metadata_log(c)->has_failed)
             return;
         set_status(b, ERR_TIMED_OUT);
     }
@@ -208,13 +214,13 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 static void send_batch(struct cluster *c)
 {
     Flotilla__MetadataCommand *records[QUEUE_BATCH_CHANGES_MAX];
-    struct queue_batch *b = c->queues.batch = memory_zalloc(sizeof *b);
+    struct queue_batch *b = batches_of(c)->batch = memory_zalloc(sizeof *b);
     b->cluster = c;
-    b->sequence = ++c->queues.sequence;
-    b->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+    b->sequence = ++batches_of(c)->sequence;
+    b->deadline_ns = env_now_ns(cluster_env(c)) + OPERATION_TIMEOUT_MS * NS_PER_MS;
     list_init(&b->changes);
-    const uint64_t steps_per_change = metadata_steps_per_name(c->metadata_log.metadata);
-    for (size_t bytes = 0; !list_empty(&c->queues.waiting) && b->count < QUEUE_BATCH_CHANGES_MAX &&
+    const uint64_t steps_per_change = metadata_steps_per_name(cluster_metadata(c));
+    for (size_t bytes = 0; !list_empty(&batches_of(c)->waiting) && b->count < QUEUE_BATCH_CHANGES_MAX &&
                            bytes < BATCH_BYTES_MAX && b->count * steps_per_change < BATCH_STEPS_MAX;) {
         struct change *change = take_waiting(c);
         list_push(&b->changes, &change->node);
@@ -222,7 +228,7 @@ static void send_batch(struct cluster *c)
         bytes += change->bytes;
     }
     Flotilla__CommandBatch batch = FLOTILLA__COMMAND_BATCH__INIT;
-    batch.sender = rpc_session(c->options.rpc);
+    batch.sender = rpc_session(cluster_options(c)->rpc);
     batch.sequence = b->sequence;
     batch.commands = records;
     batch.n_commands = b->count;
@@ -234,14 +240,14 @@ static void send_batch(struct cluster *c)
 
 void queue_batches_step(struct cluster *c)
 {
-    complete_refreshed(c, env_now_ns(c->env));
-    if (c->queues.batch != NULL)
-        check_batch(c->queues.batch);
-    if (c->queues.batch != NULL || list_empty(&c->queues.waiting))
+    complete_refreshed(c, env_now_ns(cluster_env(c)));
+    if (batches_of(c)->batch != NULL)
+        check_batch(batches_of(c)->batch);
+    if (batches_of(c)->batch != NULL || list_empty(&batches_of(c)->waiting))
         return;
-    fail_waiting(c, env_now_ns(c->env),
+    fail_waiting(c, env_now_ns(cluster_env(c)),
                  cluster_metadata_current(c) ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
-    if (!list_empty(&c->queues.waiting))
+    if (!list_empty(&batches_of(c)->waiting))
         send_batch(c);
 }
 
@@ -253,32 +259,32 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     struct error rejection;
     error_clear(&rejection);
     change->op = op;
-    cluster_op_begin(op, c->env, cb);
+    cluster_op_begin(op, cluster_env(c), cb);
     op->queue_id = 0;
     change->bytes = size + CHANGE_OVERHEAD_BYTES;
     op->status = size > QUEUE_CHANGE_BYTES_MAX
                      ? ERR_TOO_LARGE
-                     : metadata_log_check_level(&c->metadata_log, &record->base, &rejection);
+                     : metadata_log_check_level(cluster_metadata_log(c), &record->base, &rejection);
     if (op->status == 0 &&
-        !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
+        !fair_pool_take(&batches_of(c)->waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
                         false, change->bytes, &change->hold))
         op->status = ERR_OVERLOADED;
     if (op->status == ERR_TOO_LARGE)
         error_set(&rejection, op->status, "the definition has %zu bytes, allowed: at most %d", size,
                   QUEUE_CHANGE_BYTES_MAX);
     else if (op->status == ERR_OVERLOADED)
-        limit_format(c->env, LIMIT_DEFINITION_BYTES, rejection.message, sizeof rejection.message);
+        limit_format(cluster_env(c), LIMIT_DEFINITION_BYTES, rejection.message, sizeof rejection.message);
 
     if (op->status != 0) {
         async_explain_with(&op->async, &rejection);
-        list_push(&c->queues.rejected, &change->node);
-        if (!env_timer_running(&c->queues.rejection_timer))
-            env_timer_start(c->env, &c->queues.rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,
+        list_push(&batches_of(c)->rejected, &change->node);
+        if (!env_timer_running(&batches_of(c)->rejection_timer))
+            env_timer_start(cluster_env(c), &batches_of(c)->rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,
                             on_rejections_due);
     } else {
         change->record = definition_copy(&record->base);
-        change->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
-        list_push(&c->queues.waiting, &change->node);
+        change->deadline_ns = env_now_ns(cluster_env(c)) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+        list_push(&batches_of(c)->waiting, &change->node);
     }
     cluster_wake(c);
     async_submitted(&op->async);
@@ -286,8 +292,8 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
 
 void queue_batches_init(struct cluster *c)
 {
-    struct queue_batches *q = &c->queues;
-    fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, LIMIT_DEFINITION_BYTES);
+    struct queue_batches *q = batches_of(c);
+    fair_pool_init(&q->waiting_bytes, cluster_env(c), cluster_options(c)->metrics, LIMIT_DEFINITION_BYTES);
     list_init(&q->waiting);
     list_init(&q->rejected);
     list_init(&q->refreshing);
@@ -295,13 +301,13 @@ void queue_batches_init(struct cluster *c)
 
 void queue_batches_close(struct cluster *c)
 {
-    if (c->queues.batch != NULL) {
-        set_status(c->queues.batch, ERR_SHUTTING_DOWN);
-        complete_batch(c->queues.batch);
+    if (batches_of(c)->batch != NULL) {
+        set_status(batches_of(c)->batch, ERR_SHUTTING_DOWN);
+        complete_batch(batches_of(c)->batch);
     }
-    env_timer_stop(c->env, &c->queues.refresh_timer);
+    env_timer_stop(cluster_env(c), &batches_of(c)->refresh_timer);
     complete_refreshed(c, UINT64_MAX);
     complete_rejected(c);
     fail_waiting(c, UINT64_MAX, ERR_SHUTTING_DOWN);
-    env_timer_stop(c->env, &c->queues.rejection_timer);
+    env_timer_stop(cluster_env(c), &batches_of(c)->rejection_timer);
 }

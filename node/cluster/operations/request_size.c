@@ -1,9 +1,9 @@
 /* Limits the size of controller requests, because their contents are sent to peers and stored in the metadata
  * log and in every snapshot. The limits do not apply to commands that are already committed. */
-#include "node/cluster/internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/operations/partition_change.h"
+#include "node/cluster/operations/pending.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <string.h>

@@ -2,7 +2,8 @@
 #ifndef CLUSTER_OPERATIONS_SCHEMA_CHANGES_H
 #define CLUSTER_OPERATIONS_SCHEMA_CHANGES_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/cluster_op.h"
+#include "node/cluster/common/view.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 
 struct schema_change {
@@ -16,8 +17,8 @@ struct schema_change {
     /* An enum schema_compatibility or schema_mode. 0 resets the setting. To register: 0, or the level that a
      * first version gives to a subject for which none is set. */
     unsigned setting;
-    bool force;                /* Allows IMPORT mode although versions exist. */
-    uint64_t creator;          /* A user_tag, or 0. */
+    bool force;       /* Allows IMPORT mode although versions exist. */
+    uint64_t creator; /* A user_tag, or 0. */
 };
 
 /* Copies and submits the change. `op` completes like the operations of cluster.h: after a success, this node

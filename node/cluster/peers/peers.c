@@ -1,11 +1,13 @@
 /* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
-#include "node/cluster/internal.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/siblings.h"
 #include "proto/directory_advice.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,10 +24,10 @@ static void save(struct cluster *c);
 /* Returns the position of the first entry whose id is not below `node_id`. */
 static unsigned position_of(const struct cluster *c, uint32_t node_id)
 {
-    unsigned low = 0, high = c->peer_count;
+    unsigned low = 0, high = peers_of(c)->count;
     while (low < high) {
         unsigned middle = (low + high) / 2;
-        if (c->peers[middle].id < node_id)
+        if (peers_of(c)->entries[middle].id < node_id)
             low = middle + 1;
         else
             high = middle;
@@ -36,7 +38,8 @@ static unsigned position_of(const struct cluster *c, uint32_t node_id)
 struct peer_state *cluster_peer_state(const struct cluster *c, uint32_t node_id)
 {
     unsigned at = position_of(c, node_id);
-    return at < c->peer_count && c->peers[at].id == node_id ? &c->peers[at] : NULL;
+    return at < peers_of(c)->count && peers_of(c)->entries[at].id == node_id ? &peers_of(c)->entries[at]
+                                                                             : NULL;
 }
 
 unsigned peers_host_count(const struct cluster *c)
@@ -46,7 +49,7 @@ unsigned peers_host_count(const struct cluster *c)
 
 static bool is_retired(const struct cluster *c, uint32_t node_id)
 {
-    return id_set_has(&c->tracking.retired, node_id);
+    return id_set_has(&peers_of(c)->retired, node_id);
 }
 
 static void store_address(struct cluster *c, struct peer_state *peer, const char *host, uint16_t port,
@@ -57,33 +60,34 @@ static void store_address(struct cluster *c, struct peer_state *peer, const char
     free(previous);
     peer->port = port;
     peer->address_version = version;
-    if (peer->id == c->self.id)
-        c->self.address_version = version;
-    c->tracking.is_dirty = true;
+    if (peer->id == cluster_self(c))
+        cluster_edit_self_node(c)->address_version = version;
+    peers_of(c)->is_dirty = true;
 }
 
 static void set_address(struct cluster *c, struct peer_state *peer, const char *host, uint16_t port,
                         uint64_t version)
 {
     store_address(c, peer, host, port, version);
-    rpc_set_peer(c->options.rpc, peer->id, peer->host, port, version);
+    rpc_set_peer(cluster_options(c)->rpc, peer->id, peer->host, port, version);
 }
 
 /* Returns false if the table is full. */
 static bool add_peer(struct cluster *c, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
 {
-    if (c->peer_count == CLUSTER_NODES_MAX)
+    if (peers_of(c)->count == CLUSTER_NODES_MAX)
         return false;
     unsigned at = position_of(c, node_id);
-    c->peers = memory_realloc(c->peers, (c->peer_count + 1) * sizeof *c->peers);
-    struct peer_state *peer = &c->peers[at];
-    uint64_t now_ns = env_now_ns(c->env);
-    memmove(peer + 1, peer, (c->peer_count++ - at) * sizeof *peer);
+    peers_of(c)->entries =
+        memory_realloc(peers_of(c)->entries, (peers_of(c)->count + 1) * sizeof *peers_of(c)->entries);
+    struct peer_state *peer = &peers_of(c)->entries[at];
+    uint64_t now_ns = env_now_ns(cluster_env(c));
+    memmove(peer + 1, peer, (peers_of(c)->count++ - at) * sizeof *peer);
     /* The node may have connected before the metadata listed it. */
-    bool is_up = node_id != c->self.id && rpc_peer_is_up(c->options.rpc, node_id);
+    bool is_up = node_id != cluster_self(c) && rpc_peer_is_up(cluster_options(c)->rpc, node_id);
     *peer =
         (struct peer_state){.id = node_id, .up_since_ns = is_up ? now_ns : 0, .lost_ns = is_up ? 0 : now_ns};
-    c->tracking.is_expected = false;
+    peers_of(c)->is_expected = false;
     set_address(c, peer, host, port, version);
     return true;
 }
@@ -91,44 +95,44 @@ static bool add_peer(struct cluster *c, uint32_t node_id, const char *host, uint
 static void remove_peer(struct cluster *c, struct peer_state *peer)
 {
     free(peer->host);
-    c->peer_count--;
-    memmove(peer, peer + 1, (size_t)(c->peers + c->peer_count - peer) * sizeof *peer);
-    c->tracking.is_dirty = true;
-    c->tracking.is_expected = false;
+    peers_of(c)->count--;
+    memmove(peer, peer + 1, (size_t)(peers_of(c)->entries + peers_of(c)->count - peer) * sizeof *peer);
+    peers_of(c)->is_dirty = true;
+    peers_of(c)->is_expected = false;
 }
 
 static void note_retired(struct cluster *c, uint32_t node_id)
 {
-    id_set_add(&c->tracking.retired, node_id);
-    c->tracking.is_dirty = true;
+    id_set_add(&peers_of(c)->retired, node_id);
+    peers_of(c)->is_dirty = true;
 }
 
 static void expel(struct cluster *c, int status, const char *reason)
 {
-    struct peer_tracking *t = &c->tracking;
+    struct peer_table *t = peers_of(c);
     if (t->expulsion != 0)
         return;
     t->expulsion = status;
     snprintf(t->expulsion_reason, sizeof t->expulsion_reason, "%s", reason);
     if (status == ERR_NODE_RETIRED)
-        note_retired(c, c->self.id);
+        note_retired(c, cluster_self(c));
     cluster_wake(c);
 }
 
 static void retire(struct cluster *c, uint32_t node_id)
 {
-    if (node_id == c->self.id) {
+    if (node_id == cluster_self(c)) {
         expel(c, ERR_NODE_RETIRED, "the cluster metadata lists it as retired");
         return;
     }
     struct peer_state *peer = cluster_peer_state(c, node_id);
     note_retired(c, node_id);
     if (peer != NULL) {
-        LOG(c->logger, link_log_level(c->self.id, node_id, LOG_INFO), "peer retired", "peer=%" PRIu32,
-            node_id);
+        LOG(cluster_logger(c), link_log_level(cluster_self(c), node_id, LOG_INFO), "peer retired",
+            "peer=%" PRIu32, node_id);
         remove_peer(c, peer);
     }
-    rpc_retire_peer(c->options.rpc, node_id);
+    rpc_retire_peer(cluster_options(c)->rpc, node_id);
 }
 
 /* ---- events of the RPC layer ---- */
@@ -138,8 +142,8 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
     struct cluster *c = data;
     struct peer_state *peer = cluster_peer_state(c, node_id);
     if (peer != NULL) {
-        peer->up_since_ns = up ? env_now_ns(c->env) : 0;
-        peer->lost_ns = up ? 0 : env_now_ns(c->env);
+        peer->up_since_ns = up ? env_now_ns(cluster_env(c)) : 0;
+        peer->lost_ns = up ? 0 : env_now_ns(cluster_env(c));
     }
     cluster_wake(c);
 }
@@ -166,13 +170,13 @@ static void on_expelled(void *data, int status, const char *reason)
 static bool may_start_empty_at(void *data, uint32_t node_id, const char *host, uint32_t port)
 {
     const struct cluster *c = data;
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     const struct peer_state *peer = cluster_peer_state(c, node_id);
     char address[ADDRESS_TEXT_SIZE];
     if (peer != NULL && strcasecmp(peer->host, host) == 0 && peer->port == port)
         return true;
     if (m == NULL || metadata_version(m) == 0)
-        return !c->tracking.has_book || (core_of_node(c->self.id) != 0 && peer == NULL);
+        return !peers_of(c)->has_book || (core_of_node(cluster_self(c)) != 0 && peer == NULL);
 
     const Flotilla__NodeRecord *node = metadata_node(m, node_id);
     return node == NULL || !node_has_registered(node) ||
@@ -180,16 +184,6 @@ static bool may_start_empty_at(void *data, uint32_t node_id, const char *host, u
 }
 
 /* ---- start ---- */
-
-__attribute__((format(printf, 3, 4))) static int fail_start(struct cluster *c, int status, const char *format,
-                                                            ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(c->start_message, sizeof c->start_message, format, arguments);
-    va_end(arguments);
-    return status;
-}
 
 static const struct cluster_peer *find_listed(const struct cluster_options *options, uint32_t node_id)
 {
@@ -199,19 +193,19 @@ static const struct cluster_peer *find_listed(const struct cluster_options *opti
     return NULL;
 }
 
-static int check_list(struct cluster *c, const struct cluster_options *options)
+static int check_list(struct cluster *c, const struct cluster_options *options, struct error *error)
 {
     if (options->peer_count > FOUNDERS_MAX)
-        return fail_start(c, ERR_INVALID_ARGUMENT,
-                          "the list of peers names %u nodes, at most %d are possible", options->peer_count,
-                          FOUNDERS_MAX);
-    if (find_listed(options, c->self.id) == NULL)
-        return fail_start(c, ERR_INVALID_ARGUMENT,
-                          "this is node %" PRIu32 ", which is not in its own list of peers", c->self.id);
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the list of peers names %u nodes, at most %d are possible", options->peer_count,
+                         FOUNDERS_MAX);
+    if (find_listed(options, cluster_self(c)) == NULL)
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "this is node %" PRIu32 ", which is not in its own list of peers", cluster_self(c));
     for (unsigned i = 0; i < options->peer_count; i++)
         if (find_listed(options, options->peers[i].id) != &options->peers[i])
-            return fail_start(c, ERR_INVALID_ARGUMENT, "the list of peers names node %" PRIu32 " twice",
-                              options->peers[i].id);
+            return error_set(error, ERR_INVALID_ARGUMENT, "the list of peers names node %" PRIu32 " twice",
+                             options->peers[i].id);
     return 0;
 }
 
@@ -225,17 +219,17 @@ static void add_self(struct cluster *c, const struct cluster_peer *own, const st
     const struct address_entry *stored = book != NULL ? address_book_find(book, own->id) : NULL;
     bool has_moved = stored != NULL && (strcmp(stored->host, own->host) != 0 || stored->port != own->port);
     (void)add_peer(c, own->id, own->host, own->port, stored != NULL ? stored->version + has_moved : 0);
-    c->tracking.is_dirty = stored == NULL || has_moved;
+    peers_of(c)->is_dirty = stored == NULL || has_moved;
     if (has_moved)
-        LOG(c->logger, LOG_INFO, "this node's peer address has changed",
+        LOG(cluster_logger(c), LOG_INFO, "this node's peer address has changed",
             "host=%s port=%u previous_host=%s previous_port=%u", own->host, own->port, stored->host,
             stored->port);
 }
 
 static void announce_generation(struct cluster *c, struct generation generation)
 {
-    if (generation.directory_id != c->tracking.former_directory_id)
-        rpc_set_generation(c->options.rpc, generation);
+    if (generation.directory_id != peers_of(c)->former_directory_id)
+        rpc_set_generation(cluster_options(c)->rpc, generation);
 }
 
 /* A directory that is marked as wiped connects like an empty one. Its book keeps the former id until it is
@@ -243,27 +237,27 @@ static void announce_generation(struct cluster *c, struct generation generation)
 static void load_generation(struct cluster *c, struct generation generation)
 {
     struct journal_group metadata;
-    journal_get(c->options.journal, METADATA_GROUP_ID, &metadata);
+    journal_get(cluster_options(c)->journal, METADATA_GROUP_ID, &metadata);
 
-    c->tracking.generation = generation;
-    c->tracking.former_directory_id = metadata.wiped ? generation.directory_id : 0;
+    peers_of(c)->generation = generation;
+    peers_of(c)->former_directory_id = metadata.wiped ? generation.directory_id : 0;
     announce_generation(c, generation);
 }
 
 static void load_book(struct cluster *c, const struct address_book *book)
 {
-    bool was_dirty = c->tracking.is_dirty;
+    bool was_dirty = peers_of(c)->is_dirty;
     for (size_t i = 0; i < book->retired.count; i++)
         retire(c, book->retired.ids[i]);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
-        if (e->id != c->self.id && !is_retired(c, e->id) &&
+        if (e->id != cluster_self(c) && !is_retired(c, e->id) &&
             add_peer(c, e->id, e->host, e->port, e->version)) {
             cluster_peer_state(c, e->id)->seen = e->seen;
-            rpc_set_peer_generation(c->options.rpc, e->id, e->seen);
+            rpc_set_peer_generation(cluster_options(c)->rpc, e->id, e->seen);
         }
     }
-    c->tracking.is_dirty = was_dirty;
+    peers_of(c)->is_dirty = was_dirty;
     load_generation(c, book->generation);
 }
 
@@ -273,57 +267,63 @@ static void load_listed(struct cluster *c, const struct cluster_peer *listed, co
 {
     const struct peer_state *peer = cluster_peer_state(c, listed->id);
     if (is_retired(c, listed->id)) {
-        LOG(c->logger, LOG_INFO, "ignoring a retired node in the peers setting", "peer=%" PRIu32, listed->id);
+        LOG(cluster_logger(c), LOG_INFO, "ignoring a retired node in the peers setting", "peer=%" PRIu32,
+            listed->id);
     } else if (peer == NULL && book != NULL && book->node_count > 0) {
-        c->tracking.lists_unknown_node = true;
+        peers_of(c)->lists_unknown_node = true;
     } else if (peer == NULL) {
         (void)add_peer(c, listed->id, listed->host, listed->port, 0);
     } else if (!has_address(peer, listed->host, listed->port)) {
-        LOG(c->logger, LOG_INFO, "the data directory overrides an address in the peers setting",
+        LOG(cluster_logger(c), LOG_INFO, "the data directory overrides an address in the peers setting",
             "peer=%" PRIu32 " host=%s port=%u", peer->id, peer->host, peer->port);
-        rpc_set_fallback_address(c->options.rpc, listed->id, listed->host, listed->port);
+        rpc_set_fallback_address(cluster_options(c)->rpc, listed->id, listed->host, listed->port);
     }
 }
 
 /* Until the metadata log has a configuration, its voters are taken to be the first hosts. */
 static void assume_voters(struct cluster *c)
 {
-    struct node_set *voters = &c->tracking.voters;
-    for (unsigned i = 0; i < c->peer_count && i < FOUNDERS_MAX && core_of_node(c->peers[i].id) == 0; i++)
-        node_set_add(voters, c->peers[i].id);
+    struct node_set *voters = &peers_of(c)->voters;
+    for (unsigned i = 0;
+         i < peers_of(c)->count && i < FOUNDERS_MAX && core_of_node(peers_of(c)->entries[i].id) == 0; i++)
+        node_set_add(voters, peers_of(c)->entries[i].id);
     if (voters->count == 0)
-        node_set_add(voters, host_of_node(c->self.id));
+        node_set_add(voters, host_of_node(cluster_self(c)));
 }
 
-int peers_start(struct cluster *c, const struct cluster_options *options)
+int peers_start(struct cluster *c, const struct cluster_options *options,
+                void (*save_time)(struct cluster *c, struct address_book *book), struct error *error)
 {
-    struct peer_tracking *t = &c->tracking;
+    struct peer_table *t = peers_of(c);
+    t->save_time = save_time;
+
     const struct address_book *book = options->addresses;
-    bool is_first_core = core_of_node(c->self.id) == 0;
+    bool is_first_core = core_of_node(cluster_self(c)) == 0;
     struct address own;
-    struct error error;
-    if (!is_first_core && address_parse(c->self.peer_address, &own, &error) != 0)
-        return fail_start(c, error.code, "%s", error_describe(&error));
-    int status = is_first_core ? check_list(c, options) : 0;
+    int status = is_first_core ? check_list(c, options, error)
+                               : address_parse(cluster_self_node(c)->peer_address, &own, error);
     if (status != 0)
         return status;
-    t->has_book = book != NULL || c->options.joins;
+
+    t->has_book = book != NULL || cluster_options(c)->joins;
     t->observer = (struct rpc_observer){.data = c,
                                         .peer_changed = on_peer_changed,
                                         .address_changed = on_address_changed,
                                         .expelled = on_expelled};
     rpc_add_observer(options->rpc, &t->observer);
     rpc_set_address_check(options->rpc, may_start_empty_at, c);
+
     add_self(c,
-             is_first_core ? find_listed(options, c->self.id)
-                           : &(struct cluster_peer){c->self.id, own.host, own.port},
+             is_first_core ? find_listed(options, cluster_self(c))
+                           : &(struct cluster_peer){cluster_self(c), own.host, own.port},
              book);
     if (book != NULL)
         load_book(c, book);
     for (unsigned i = 0; is_first_core && i < options->peer_count; i++)
         load_listed(c, &options->peers[i], book);
     assume_voters(c);
-    env_timer_start(c->env, &t->generation_poll, generation_poll_ns, poll_generations);
+
+    env_timer_start(cluster_env(c), &t->generation_poll, generation_poll_ns, poll_generations);
     return 0;
 }
 
@@ -331,25 +331,25 @@ static struct node_set read_voters(const struct cluster *c)
 {
     struct node_set voters = {0};
     unsigned count = 0;
-    const struct raft_group *group = c->metadata_log.group;
+    const struct raft_group *group = cluster_metadata_log(c)->group;
     const uint32_t *ids = group != NULL ? raft_group_voters(group, &count) : NULL;
-    return count > 0 && node_set_parse(&voters, ids, count) ? voters : c->tracking.voters;
+    return count > 0 && node_set_parse(&voters, ids, count) ? voters : peers_of(c)->voters;
 }
 
 /* A list that does not fit the data directory means that the operator expects another cluster. If both have
  * the same id, their Raft logs would meet. In a single-node cluster the reported topic count is exact,
  * because all metadata is loaded by now. */
-int peers_check_founders(struct cluster *c)
+int peers_check_founders(struct cluster *c, struct error *error)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     const struct node_set voters = read_voters(c);
     char ids[NODE_SET_TEXT_SIZE];
-    if (!c->tracking.lists_unknown_node)
+    if (!peers_of(c)->lists_unknown_node)
         return 0;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
                     (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
-    return fail_start(
-        c, ERR_CLUSTER_MISMATCH,
+    return error_set(
+        error, ERR_CLUSTER_MISMATCH,
         "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added with "
         "--join. To keep its topics (known: %zu), restore the previous peers setting, or remove it if this "
         "node ran alone. " SET_ASIDE_ADVICE("To join another cluster"),
@@ -360,9 +360,9 @@ int peers_check_founders(struct cluster *c)
 
 bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     return core_of_node(node_id) == 0 && metadata_node(m, node_id) == NULL &&
-           !metadata_node_is_retired(m, node_id) && node_set_has(&c->tracking.voters, node_id) &&
+           !metadata_node_is_retired(m, node_id) && node_set_has(&peers_of(c)->voters, node_id) &&
            cluster_has_peer(c, node_id);
 }
 
@@ -378,9 +378,9 @@ static void follow_node(void *data, const Flotilla__NodeRecord *node)
         return;
     if (peer == NULL) {
         if (add_peer(c, node->id, address.host, address.port, node->address_version))
-            LOG(c->logger, link_log_level(c->self.id, node->id, LOG_INFO), "peer added",
+            LOG(cluster_logger(c), link_log_level(cluster_self(c), node->id, LOG_INFO), "peer added",
                 "peer=%" PRIu32 " host=%s port=%u", node->id, address.host, address.port);
-    } else if (peer->id == c->self.id) { /* The counter was lost with the disk. */
+    } else if (peer->id == cluster_self(c)) { /* The counter was lost with the disk. */
         set_address(c, peer, peer->host, peer->port,
                     node->address_version + !has_address(peer, address.host, address.port));
     } else {
@@ -392,14 +392,14 @@ static void follow_node(void *data, const Flotilla__NodeRecord *node)
  * empty node, or from metadata that was lost with a majority. */
 static void remove_unknown(struct cluster *c)
 {
-    for (unsigned i = c->peer_count; i-- > 0;) {
-        uint32_t id = c->peers[i].id;
-        if (id != c->self.id && core_of_node(id) == 0 &&
-            metadata_node(c->metadata_log.metadata, id) == NULL && !peers_is_unregistered_founder(c, id)) {
-            LOG(c->logger, LOG_WARN, "removing a peer that the cluster metadata does not list",
+    for (unsigned i = peers_of(c)->count; i-- > 0;) {
+        uint32_t id = peers_of(c)->entries[i].id;
+        if (id != cluster_self(c) && core_of_node(id) == 0 &&
+            metadata_node(cluster_metadata(c), id) == NULL && !peers_is_unregistered_founder(c, id)) {
+            LOG(cluster_logger(c), LOG_WARN, "removing a peer that the cluster metadata does not list",
                 "peer=%" PRIu32, id);
-            remove_peer(c, &c->peers[i]);
-            rpc_remove_peer(c->options.rpc, id);
+            remove_peer(c, &peers_of(c)->entries[i]);
+            rpc_remove_peer(cluster_options(c)->rpc, id);
         }
     }
 }
@@ -407,18 +407,20 @@ static void remove_unknown(struct cluster *c)
 /* Removes the cores that have lost their records, once they have stopped and hold no routing lease. */
 static void remove_surplus_cores(struct cluster *c)
 {
-    const struct metadata *m = c->metadata_log.metadata;
-    for (unsigned i = c->peer_count; i-- > 0 && core_of_node(c->peers[i].id) != 0;) {
-        uint32_t id = c->peers[i].id;
-        if (metadata_node(m, id) != NULL || id == c->self.id)
+    const struct metadata *m = cluster_metadata(c);
+    for (unsigned i = peers_of(c)->count; i-- > 0 && core_of_node(peers_of(c)->entries[i].id) != 0;) {
+        uint32_t id = peers_of(c)->entries[i].id;
+        if (metadata_node(m, id) != NULL || id == cluster_self(c))
             continue;
-        if (cluster_node_alive(c, id) || env_uptime_ms(c->env) < c->peers[i].lease_until_ms) {
-            c->tracking.has_parting_peer = true;
+        if (cluster_node_alive(c, id) ||
+            env_uptime_ms(cluster_env(c)) < peers_of(c)->entries[i].lease_until_ms) {
+            peers_of(c)->has_parting_peer = true;
             continue;
         }
-        LOG(c->logger, link_log_level(c->self.id, id, LOG_INFO), "peer removed", "peer=%" PRIu32, id);
-        remove_peer(c, &c->peers[i]);
-        rpc_remove_peer(c->options.rpc, id);
+        LOG(cluster_logger(c), link_log_level(cluster_self(c), id, LOG_INFO), "peer removed", "peer=%" PRIu32,
+            id);
+        remove_peer(c, &peers_of(c)->entries[i]);
+        rpc_remove_peer(cluster_options(c)->rpc, id);
     }
 }
 
@@ -427,21 +429,21 @@ static bool is_parting(struct cluster *c, uint32_t node_id)
 {
     const uint64_t parting_ns = 5 * NS_PER_S;
     struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (peer == NULL || node_id == c->self.id || !peer->is_leaving || !cluster_node_alive(c, node_id))
+    if (peer == NULL || node_id == cluster_self(c) || !peer->is_leaving || !cluster_node_alive(c, node_id))
         return false;
     if (peer->parted_by_ns == 0)
-        peer->parted_by_ns = env_now_ns(c->env) + parting_ns;
-    return env_now_ns(c->env) < peer->parted_by_ns;
+        peer->parted_by_ns = env_now_ns(cluster_env(c)) + parting_ns;
+    return env_now_ns(cluster_env(c)) < peer->parted_by_ns;
 }
 
 static void follow_retirements(struct cluster *c)
 {
     size_t count;
-    const uint32_t *retired = metadata_retired_nodes(c->metadata_log.metadata, &count);
-    c->tracking.has_parting_peer = false;
+    const uint32_t *retired = metadata_retired_nodes(cluster_metadata(c), &count);
+    peers_of(c)->has_parting_peer = false;
     for (size_t i = 0; i < count; i++) {
         if (is_parting(c, retired[i]))
-            c->tracking.has_parting_peer = true;
+            peers_of(c)->has_parting_peer = true;
         else if (!is_retired(c, retired[i]))
             retire(c, retired[i]);
     }
@@ -449,9 +451,10 @@ static void follow_retirements(struct cluster *c)
 
 static void follow_metadata(struct cluster *c)
 {
-    struct peer_tracking *t = &c->tracking;
-    const struct metadata *m = c->metadata_log.metadata;
-    bool becomes_ready = !t->is_ready && cluster_metadata_current(c) && metadata_node(m, c->self.id) != NULL;
+    struct peer_table *t = peers_of(c);
+    const struct metadata *m = cluster_metadata(c);
+    bool becomes_ready =
+        !t->is_ready && cluster_metadata_current(c) && metadata_node(m, cluster_self(c)) != NULL;
     if (metadata_version(m) == t->version && !becomes_ready && !t->has_parting_peer)
         return;
     t->version = metadata_version(m);
@@ -469,42 +472,42 @@ static void expect_replicas(struct cluster *c)
 {
     uint32_t ids[NODE_SET_MAX];
     unsigned count = 0;
-    if (c->metadata_log.group == NULL)
-        c->tracking.is_expected = false; /* The reopened Raft group will need the list again. */
-    if (c->metadata_log.group == NULL || c->tracking.is_expected)
+    if (cluster_metadata_log(c)->group == NULL)
+        peers_of(c)->is_expected = false; /* The reopened Raft group will need the list again. */
+    if (cluster_metadata_log(c)->group == NULL || peers_of(c)->is_expected)
         return;
     /* Only hosts can vote, and further ones change nothing for the Raft group. */
     for (; count < NODE_SET_MAX && count < peers_host_count(c); count++)
-        ids[count] = c->peers[count].id;
-    raft_group_expect_replicas(c->metadata_log.group, ids, count);
-    c->tracking.is_expected = true;
+        ids[count] = peers_of(c)->entries[count].id;
+    raft_group_expect_replicas(cluster_metadata_log(c)->group, ids, count);
+    peers_of(c)->is_expected = true;
 }
 
 /* ---- saving ---- */
 
 static void on_backoff_over(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, tracking.backoff);
-    c->tracking.is_backing_off = false;
+    struct cluster *c = container_of(timer, struct peer_table, backoff)->cluster;
+    peers_of(c)->is_backing_off = false;
     cluster_wake(c);
 }
 
 static void on_saved(struct data_dir_addresses_req *req, int status)
 {
-    struct cluster *c = container_of(req, struct cluster, tracking.save);
-    struct peer_tracking *t = &c->tracking;
+    struct cluster *c = container_of(req, struct peer_table, save)->cluster;
+    struct peer_table *t = peers_of(c);
     if (status == 0)
         announce_generation(c, req->book.generation);
     address_book_close(&req->book);
     t->is_saving = false;
-    if (status != 0 && c->phase == CLUSTER_RUNNING) {
-        LOG(c->logger, LOG_WARN, "cannot save the address book, will try again", "error=%s",
+    if (status != 0 && cluster_phase(c) == CLUSTER_RUNNING) {
+        LOG(cluster_logger(c), LOG_WARN, "cannot save the address book, will try again", "error=%s",
             error_name(status));
         t->is_dirty = true;
         t->is_backing_off = true;
-        env_timer_start(c->env, &t->backoff, save_backoff_ns, on_backoff_over);
+        env_timer_start(cluster_env(c), &t->backoff, save_backoff_ns, on_backoff_over);
     }
-    if (status == 0 && c->phase == CLUSTER_CLOSING && c->close_clean)
+    if (status == 0 && cluster_phase(c) == CLUSTER_CLOSING && peers_of(c)->is_closing_cleanly)
         save(c);
     cluster_wake(c);
 }
@@ -513,16 +516,16 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
  * entry, so the index is higher than that of any earlier directory of this node. */
 static bool ensure_directory_id(struct cluster *c)
 {
-    struct peer_tracking *t = &c->tracking;
+    struct peer_table *t = peers_of(c);
     struct generation *g = &t->generation;
     if (g->directory_id != t->former_directory_id)
         return true;
-    if (!metadata_log_joined(&c->metadata_log) || !metadata_log_caught_up(&c->metadata_log))
+    if (!metadata_log_joined(cluster_metadata_log(c)) || !metadata_log_caught_up(cluster_metadata_log(c)))
         return false;
 
     while (g->directory_id == 0 || g->directory_id == t->former_directory_id)
-        env_random_bytes(c->env, &g->directory_id, sizeof g->directory_id);
-    g->count = generation_first_count(raft_group_commit_index(c->metadata_log.group));
+        env_random_bytes(cluster_env(c), &g->directory_id, sizeof g->directory_id);
+    g->count = generation_first_count(raft_group_commit_index(cluster_metadata_log(c)->group));
     return true;
 }
 
@@ -530,8 +533,8 @@ static bool ensure_directory_id(struct cluster *c)
  * an idle disk. A copy that the peers reject never gets current metadata, and so never catches up. */
 static void advance_generation(struct cluster *c)
 {
-    struct peer_tracking *t = &c->tracking;
-    uint64_t now_ns = env_now_ns(c->env), sequence = journal_durable(c->options.journal);
+    struct peer_table *t = peers_of(c);
+    uint64_t now_ns = env_now_ns(cluster_env(c)), sequence = journal_durable(cluster_options(c)->journal);
     bool is_due =
         t->next_generation_ns == 0 || (now_ns >= t->next_generation_ns && sequence != t->generation_sequence);
     if (!is_due || !t->is_ready || peers_host_count(c) == 1 || !ensure_directory_id(c))
@@ -546,10 +549,10 @@ static void advance_generation(struct cluster *c)
 /* Marks the book as dirty if it lacks a peer's directory id or, with `includes_counts`, its count. */
 static void note_peer_generations(struct cluster *c, bool includes_counts)
 {
-    for (unsigned i = 0; i < c->peer_count && c->tracking.expulsion == 0; i++) {
-        struct generation seen = c->peers[i].seen,
-                          newest = rpc_peer_generation(c->options.rpc, c->peers[i].id);
-        c->tracking.is_dirty |=
+    for (unsigned i = 0; i < peers_of(c)->count && peers_of(c)->expulsion == 0; i++) {
+        struct generation seen = peers_of(c)->entries[i].seen,
+                          newest = rpc_peer_generation(cluster_options(c)->rpc, peers_of(c)->entries[i].id);
+        peers_of(c)->is_dirty |=
             newest.directory_id != seen.directory_id || (includes_counts && newest.count != seen.count);
     }
 }
@@ -558,61 +561,63 @@ static void note_peer_generations(struct cluster *c, bool includes_counts)
  * one save per interval, however many peers there are. */
 static void poll_generations(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, tracking.generation_poll);
-    env_timer_start(c->env, timer, generation_poll_ns, poll_generations);
-    if (c->phase != CLUSTER_RUNNING)
+    struct cluster *c = container_of(timer, struct peer_table, generation_poll)->cluster;
+    env_timer_start(cluster_env(c), timer, generation_poll_ns, poll_generations);
+    if (cluster_phase(c) != CLUSTER_RUNNING)
         return;
 
     advance_generation(c);
-    note_peer_generations(c, env_now_ns(c->env) >= c->tracking.next_seen_ns);
-    if (c->tracking.is_dirty)
+    note_peer_generations(c, env_now_ns(cluster_env(c)) >= peers_of(c)->next_seen_ns);
+    if (peers_of(c)->is_dirty)
         cluster_wake(c);
 }
 
 static void save(struct cluster *c)
 {
-    struct peer_tracking *t = &c->tracking;
+    struct peer_table *t = peers_of(c);
     /* A node with an address book never bootstraps, so a founder saves none until the cluster exists. */
     bool is_enabled =
-        t->has_book || t->expulsion == ERR_NODE_RETIRED || metadata_version(c->metadata_log.metadata) > 0;
+        t->has_book || t->expulsion == ERR_NODE_RETIRED || metadata_version(cluster_metadata(c)) > 0;
     if (!is_enabled || !t->is_dirty || t->is_saving || t->is_backing_off)
         return;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        struct peer_state *peer = &c->peers[i];
-        peer->seen = rpc_peer_generation(c->options.rpc, peer->id);
+    for (unsigned i = 0; i < peers_of(c)->count; i++) {
+        struct peer_state *peer = &peers_of(c)->entries[i];
+        peer->seen = rpc_peer_generation(cluster_options(c)->rpc, peer->id);
         address_book_add(&t->save.book, peer->id, peer->host, peer->port, peer->address_version)->seen =
             peer->seen;
     }
-    t->next_seen_ns = env_now_ns(c->env) + generation_interval_ns;
+    t->next_seen_ns = env_now_ns(cluster_env(c)) + generation_interval_ns;
     for (size_t i = 0; i < t->retired.count; i++)
         id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
-    clock_save(c, &t->save.book);
+    t->save_time(c, &t->save.book);
     t->is_dirty = false;
     t->is_saving = true;
-    data_dir_save_addresses(c->options.data_dir, &t->save, on_saved);
+    data_dir_save_addresses(cluster_options(c)->data_dir, &t->save, on_saved);
 }
 
 void peers_step(struct cluster *c)
 {
-    struct peer_tracking *t = &c->tracking;
+    struct peer_table *t = peers_of(c);
     t->voters = read_voters(c);
     follow_metadata(c);
     expect_replicas(c);
     advance_generation(c);
     save(c);
     /* If the save has failed, the node is rejected again after its next start. */
-    if (t->expulsion != 0 && !t->is_saving && !t->has_reported_expulsion && c->options.expelled != NULL) {
+    if (t->expulsion != 0 && !t->is_saving && !t->has_reported_expulsion &&
+        cluster_options(c)->expelled != NULL) {
         t->has_reported_expulsion = true;
-        c->options.expelled(c->options.data, t->expulsion, t->expulsion_reason);
+        cluster_options(c)->expelled(cluster_options(c)->data, t->expulsion, t->expulsion_reason);
     }
 }
 
-void peers_stop(struct cluster *c)
+void peers_stop(struct cluster *c, bool clean)
 {
-    env_timer_stop(c->env, &c->tracking.backoff);
-    env_timer_stop(c->env, &c->tracking.generation_poll);
-    if (c->close_clean && c->metadata_log.metadata != NULL) {
+    peers_of(c)->is_closing_cleanly = clean;
+    env_timer_stop(cluster_env(c), &peers_of(c)->backoff);
+    env_timer_stop(cluster_env(c), &peers_of(c)->generation_poll);
+    if (clean && cluster_metadata(c) != NULL) {
         note_peer_generations(c, true);
         save(c);
     }
@@ -620,32 +625,32 @@ void peers_stop(struct cluster *c)
 
 void peers_close(struct cluster *c)
 {
-    env_timer_stop(c->env, &c->tracking.generation_poll);
-    if (c->tracking.observer.data != NULL) {
-        rpc_remove_observer(&c->tracking.observer);
-        rpc_set_address_check(c->options.rpc, NULL, NULL);
+    env_timer_stop(cluster_env(c), &peers_of(c)->generation_poll);
+    if (peers_of(c)->observer.data != NULL) {
+        rpc_remove_observer(&peers_of(c)->observer);
+        rpc_set_address_check(cluster_options(c)->rpc, NULL, NULL);
     }
-    for (unsigned i = 0; i < c->peer_count; i++)
-        free(c->peers[i].host);
-    free(c->peers);
-    id_set_close(&c->tracking.retired);
+    for (unsigned i = 0; i < peers_of(c)->count; i++)
+        free(peers_of(c)->entries[i].host);
+    free(peers_of(c)->entries);
+    id_set_close(&peers_of(c)->retired);
 }
 
 /* ---- queries ---- */
 
 unsigned cluster_peer_count(const struct cluster *c)
 {
-    return c->peer_count;
+    return peers_of(c)->count;
 }
 
 struct cluster_peer cluster_peer_at(const struct cluster *c, unsigned index)
 {
-    const struct peer_state *peer = &c->peers[index];
+    const struct peer_state *peer = &peers_of(c)->entries[index];
     return (struct cluster_peer){peer->id, peer->host, peer->port};
 }
 
 bool cluster_has_peer(const struct cluster *c, uint32_t node_id)
 {
     unsigned at = position_of(c, node_id);
-    return at < c->peer_count && c->peers[at].id == node_id;
+    return at < peers_of(c)->count && peers_of(c)->entries[at].id == node_id;
 }

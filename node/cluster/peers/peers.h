@@ -1,4 +1,4 @@
-/* The peer table (cluster.peers): the nodes of the cluster and their peer addresses
+/* The peer table: the nodes of the cluster and their peer addresses
  * (docs/decisions/0076-address-book.md).
  *
  * The table starts from the address book or, without one, from the list of founders. It follows the metadata
@@ -15,7 +15,9 @@
 #ifndef CLUSTER_PEERS_PEERS_H
 #define CLUSTER_PEERS_PEERS_H
 
-#include "node/cluster/cluster.h"
+#include "node/base/id_set.h"
+#include "node/cluster/common/parts.h"
+#include "node/cluster/peers/liveness.h"
 #include "node/storage/directory/data_dir.h"
 
 enum { FOUNDERS_MAX = 7 };
@@ -34,8 +36,12 @@ struct peer_state {
     struct generation seen; /* The peer's generation as of the last save of the address book. */
 };
 
-/* The state behind the table. */
-struct peer_tracking {
+struct peer_table {
+    struct cluster *cluster;
+    struct peer_state *entries;
+    unsigned count;
+    void (*save_time)(struct cluster *c, struct address_book *book); /* Completes a book before its save. */
+    bool is_closing_cleanly; /* The peers' generations are saved once more. */
     struct rpc_observer observer;
     bool has_book;           /* The table did not start from the list of founders alone. */
     bool lists_unknown_node; /* The list of founders names a node that the address book has never known. */
@@ -52,7 +58,7 @@ struct peer_tracking {
     uint64_t next_generation_ns;  /* The earliest time of the next advance; 0 before this process's first. */
     uint64_t next_seen_ns;        /* The earliest time of a save for the peers' counts alone. */
     struct env_timer generation_poll;
-    bool is_dirty;                /* The address book differs from the table. */
+    bool is_dirty; /* The address book differs from the table. */
     bool is_saving;
     struct data_dir_addresses_req save;
     struct env_timer backoff; /* Delays the next save after a failed one. */
@@ -62,15 +68,21 @@ struct peer_tracking {
     bool has_reported_expulsion;
 };
 
-/* Fills the table and connects to its nodes. Returns 0, or an error with the reason in c->start_message. */
-int peers_start(struct cluster *c, const struct cluster_options *options);
-/* Checks that the list of founders agrees with the metadata log, which has just been opened. Returns 0, or
- * ERR_CLUSTER_MISMATCH with the reason in c->start_message. */
-int peers_check_founders(struct cluster *c);
+static inline struct peer_table *peers_of(const struct cluster *c)
+{
+    return cluster_parts(c)->peers;
+}
+
+/* Fills the table and connects to its nodes. `save_time` adds the cluster time to each address book. */
+int peers_start(struct cluster *c, const struct cluster_options *options,
+                void (*save_time)(struct cluster *c, struct address_book *book), struct error *error);
+/* Checks that the list of founders agrees with the metadata log, which has just been opened. Returns 0 or
+ * ERR_CLUSTER_MISMATCH. */
+int peers_check_founders(struct cluster *c, struct error *error);
 void peers_step(struct cluster *c);
 /* Stops retrying and, at a clean close, saves the peers' generations. A save may still be in flight
  * afterwards; its completion calls cluster_wake. */
-void peers_stop(struct cluster *c);
+void peers_stop(struct cluster *c, bool clean);
 void peers_close(struct cluster *c);
 
 /* Returns the node's entry, or NULL if it has none. */

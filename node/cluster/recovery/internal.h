@@ -3,13 +3,12 @@
 #ifndef CLUSTER_RECOVERY_INTERNAL_H
 #define CLUSTER_RECOVERY_INTERNAL_H
 
-#include "node/cluster/internal.h"
 #include "node/cluster/recovery/choice.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
 
 struct majority_recovery {
-    struct list node; /* Link in cluster.recoveries. */
+    struct list node; /* Link in recoveries.running. */
     struct cluster *cluster;
     struct cluster_op *op; /* NULL once the recovery has ended. It is freed when nothing is in flight. */
     struct recovery_report *report;

@@ -1,13 +1,17 @@
 /* Describes the known losses, and sends the replicas' reports; see known_losses.h. */
 #include "node/cluster/recovery/known_losses.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/recovery/holders.h"
+#include "node/cluster/recovery/loss_tracking.h"
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_reports.h"
+#include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -137,8 +141,8 @@ void known_losses_check(const struct cluster *c, struct problem_list *list)
 {
     char summary[LOSS_SUMMARY_SIZE];
     const Flotilla__KnownLoss *oldest;
-    size_t count = known_losses_open(c->metadata_log.metadata, &oldest);
-    if (known_losses_usage(c->metadata_log.metadata).is_full) {
+    size_t count = known_losses_open(cluster_metadata(c), &oldest);
+    if (known_losses_usage(cluster_metadata(c)).is_full) {
         problem_add(list, PROBLEM_DATA_LOSS,
                     "the table of losses is full, so there may be more than it lists; %zu are not accepted",
                     count);
@@ -147,7 +151,7 @@ void known_losses_check(const struct cluster *c, struct problem_list *list)
     if (count == 0)
         return;
 
-    known_loss_summary(c->metadata_log.metadata, oldest, summary);
+    known_loss_summary(cluster_metadata(c), oldest, summary);
     if (count == 1)
         problem_add(list, PROBLEM_DATA_LOSS, "loss %" PRIu64 " is not accepted: %s", oldest->id, summary);
     else
@@ -160,23 +164,23 @@ void known_losses_check(const struct cluster *c, struct problem_list *list)
 static void send_command(struct cluster *c, Flotilla__MetadataCommand *command)
 {
     const Flotilla__ControllerRequest request = request_for_command(command);
-    if (c->phase < CLUSTER_CLOSING)
+    if (cluster_phase(c) < CLUSTER_CLOSING)
         request_send(c, &request, TIMEOUT_MS, NULL, NULL);
 }
 
 void known_loss_report(struct cluster *c, const Flotilla__KnownLoss *report)
 {
     Flotilla__KnownLoss body = *report;
-    body.node_id = c->self.id;
+    body.node_id = cluster_self(c);
     body.time_ms = cluster_time_ms(c);
-    if (losses_need_report(c->metadata_log.metadata, &body) &&
-        !env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN))
+    if (losses_need_report(cluster_metadata(c), &body) &&
+        !env_sabotaged(cluster_env(c), SABOTAGE_LOSS_FORGOTTEN))
         send_command(c, METADATA_COMMAND(REPORT_LOSS, .report_loss = &body));
 }
 
 void known_loss_end(struct cluster *c, uint64_t id)
 {
-    const Flotilla__KnownLoss *loss = known_loss_by_id(c->metadata_log.metadata, id);
+    const Flotilla__KnownLoss *loss = known_loss_by_id(cluster_metadata(c), id);
     if (loss != NULL && !loss->is_final && loss->state != LOSS_DONE)
         send_command(c, METADATA_COMMAND(END_LOSS, .end_loss = id));
 }
@@ -197,24 +201,24 @@ void known_loss_accept_with(struct cluster *c, const Flotilla__KnownLoss *loss,
 
 static bool is_pending(const struct cluster *c, const Flotilla__KnownLoss *report)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     return known_loss_find(m, report) == NULL && !metadata_group_was_deleted(m, report->raft_group_id);
 }
 
 static void finish_report(struct cluster *c, Flotilla__KnownLoss *report)
 {
-    const struct journal_cut cut = journal_get_cut(c->options.journal, report->raft_group_id);
+    const struct journal_cut cut = journal_get_cut(cluster_options(c)->journal, report->raft_group_id);
     if (cut.id != 0 && cut.id == report->occurrence)
-        journal_put_cut(c->options.journal, report->raft_group_id, (struct journal_cut){0});
-    reconciler_note_loss_recorded(c, report->raft_group_id);
+        journal_put_cut(cluster_options(c)->journal, report->raft_group_id, (struct journal_cut){0});
+    pending_losses_of(c)->recorded(c, report->raft_group_id);
     definition_free(report);
 }
 
 /* A replaced disk may have had thousands of replicas, so each round takes only the oldest reports. */
 static void on_timer(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, pending_losses.timer);
-    struct pending_losses *p = &c->pending_losses;
+    struct cluster *c = container_of(timer, struct pending_losses, timer)->cluster;
+    struct pending_losses *p = pending_losses_of(c);
     size_t taken = min_u64(p->count, REPORTS_PER_ROUND), kept = 0;
     for (size_t i = 0; i < taken; i++) {
         if (is_pending(c, p->reports[i])) {
@@ -227,18 +231,18 @@ static void on_timer(struct env_timer *timer)
     memmove(p->reports + kept, p->reports + taken, (p->count - taken) * sizeof *p->reports);
     p->count -= taken - kept;
     if (p->count > 0)
-        env_timer_start(c->env, timer, REPEAT_MS * NS_PER_MS, on_timer);
+        env_timer_start(cluster_env(c), timer, REPEAT_MS * NS_PER_MS, on_timer);
 }
 
 void known_loss_keep_reporting(struct cluster *c, const Flotilla__KnownLoss *report)
 {
-    struct pending_losses *p = &c->pending_losses;
-    if (c->phase != CLUSTER_RUNNING)
+    struct pending_losses *p = pending_losses_of(c);
+    if (cluster_phase(c) != CLUSTER_RUNNING)
         return;
     p->reports = memory_realloc(p->reports, (p->count + 1) * sizeof *p->reports);
     p->reports[p->count++] = definition_copy(&report->base);
     if (!env_timer_running(&p->timer))
-        env_timer_start(c->env, &p->timer, 0, on_timer);
+        env_timer_start(cluster_env(c), &p->timer, 0, on_timer);
 }
 
 void known_loss_report_recovery(struct cluster *c, uint64_t occurrence)
@@ -249,11 +253,61 @@ void known_loss_report_recovery(struct cluster *c, uint64_t occurrence)
 
 void known_losses_close(struct cluster *c)
 {
-    struct pending_losses *p = &c->pending_losses;
-    env_timer_stop(c->env, &p->timer);
-    env_timer_stop(c->env, &c->replica_losses.timer);
+    struct pending_losses *p = pending_losses_of(c);
+    env_timer_stop(cluster_env(c), &p->timer);
+    env_timer_stop(cluster_env(c), &replica_losses_of(c)->timer);
     while (p->count > 0)
         definition_free(p->reports[--p->count]);
     free(p->reports);
     p->reports = NULL;
+}
+
+Flotilla__KnownLoss known_loss_of_partition(enum loss_kind kind, const struct topic_meta *topic,
+                                            const struct partition_meta *partition)
+{
+    Flotilla__KnownLoss loss = FLOTILLA__KNOWN_LOSS__INIT;
+    loss.kind = kind;
+    loss.raft_group_id = partition->raft_group_id;
+    loss.first_offset = partition->start_offset;
+    loss.end_offset = -1;
+    loss.is_final = true;
+    loss.effects = strcmp(topic->name, OFFSETS_TOPIC) == 0        ? LOSS_DROPS_OFFSETS
+                   : strcmp(topic->name, TRANSACTIONS_TOPIC) == 0 ? LOSS_DROPS_TRANSACTIONS
+                                                                  : LOSS_REPEATS_DUPLICATE;
+    return loss;
+}
+
+static void add_queue_effects(void *data, const struct queue_meta *q)
+{
+    (void)q;
+    ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
+}
+
+Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
+                                       const struct topic_meta *topic, const struct partition_meta *partition)
+{
+    Flotilla__KnownLoss loss = known_loss_of_partition(kind, topic, partition);
+    if (topic_config_compacts(&topic->config) && !topic->internal)
+        loss.effects |= LOSS_REVIVES_KEY;
+    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
+    return loss;
+}
+
+void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
+{
+    const struct metadata *m = cluster_metadata(c);
+    const struct journal_cut cut = journal_get_cut(cluster_options(c)->journal, raft_group_id);
+    if (cut.id == 0)
+        return;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, raft_group_id, &partition);
+    if (topic == NULL)
+        return;
+
+    Flotilla__KnownLoss loss =
+        known_loss_of_tail(m, cut.id % 2 == 0 ? LOSS_UNCERTAIN_TAIL : LOSS_TAIL, topic, partition);
+    loss.occurrence = cut.id;
+    if (cut.offset >= 0)
+        loss.first_offset = cut.offset;
+    known_loss_keep_reporting(c, &loss);
 }

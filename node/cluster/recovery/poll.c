@@ -1,7 +1,8 @@
 /* Sends the requests of a recovery, and collects their responses. */
-#include "node/cluster/internal.h"
 #include "node/cluster/recovery/poll.h"
+#include "node/cluster/common/forward.h"
 #include "proto/node_id.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void clear_response(struct survivor *s)
@@ -126,9 +127,9 @@ static void serve_locally(struct survivor *s, const Flotilla__Recovery__PeerRequ
 
 static void send_request(struct survivor *s, const Flotilla__Recovery__PeerRequest *request)
 {
-    s->status =
-        rpc_request_send(s->poll->cluster->options.rpc, &s->request, s->node_id, RPC_REQUEST_RECOVERY,
-                         &(struct rpc_body){.header = &request->base}, ATTEMPT_TIMEOUT_MS, on_response);
+    s->status = rpc_request_send(cluster_options(s->poll->cluster)->rpc, &s->request, s->node_id,
+                                 RPC_REQUEST_RECOVERY, &(struct rpc_body){.header = &request->base},
+                                 ATTEMPT_TIMEOUT_MS, on_response);
     s->poll->in_flight += s->status == 0;
 }
 
@@ -141,7 +142,7 @@ void poll_start(struct poll *poll, Flotilla__Recovery__PeerRequest request, uint
         request.takeovers = s->takeovers;
         request.n_takeovers = s->takeover_count;
         request.wants_metadata = s->node_id == metadata_from;
-        if (s->node_id == poll->cluster->self.id)
+        if (s->node_id == cluster_self(poll->cluster))
             serve_locally(s, &request);
         else
             send_request(s, &request);

@@ -3,7 +3,7 @@
 #ifndef CLUSTER_RECOVERY_POLL_H
 #define CLUSTER_RECOVERY_POLL_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/view.h"
 #include "proto/schema/recovery_peer.pb-c.h"
 
 struct survivor {

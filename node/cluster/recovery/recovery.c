@@ -1,7 +1,11 @@
 /* Starts and ends a recovery, runs its rounds, and checks in each that exactly the survivors are alive. */
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/node_id.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -45,9 +49,9 @@ static void finish(struct majority_recovery *r, int status)
     if (status == 0)
         async_explain_text(&op->async, NULL);
     if (status == 0 && !op->only_check && r->report->count > 0)
-        r->cluster->recoveries_total++;
+        recoveries_of(r->cluster)->total++;
     list_remove(&r->node);
-    env_timer_stop(r->cluster->env, &r->timer);
+    env_timer_stop(cluster_env(r->cluster), &r->timer);
     r->op = NULL;
     (void)free_if_ended(r);
     async_complete(&op->async, status);
@@ -61,8 +65,9 @@ static void time_out(struct majority_recovery *r)
 
 void recoveries_close(struct cluster *c)
 {
-    while (!list_empty(&c->recoveries)) {
-        struct majority_recovery *r = LIST_ITEM(list_first(&c->recoveries), struct majority_recovery, node);
+    while (!list_empty(&recoveries_of(c)->running)) {
+        struct majority_recovery *r =
+            LIST_ITEM(list_first(&recoveries_of(c)->running), struct majority_recovery, node);
         finish(r, recovery_explain(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN)));
     }
 }
@@ -87,15 +92,15 @@ static void proceed(struct majority_recovery *r, int result)
 {
     if (result != RECOVERY_CONTINUES)
         finish(r, result);
-    else if (env_now_ns(r->cluster->env) >= r->deadline_ns)
+    else if (env_now_ns(cluster_env(r->cluster)) >= r->deadline_ns)
         time_out(r);
     else if (!r->is_committing)
-        env_timer_start(r->cluster->env, &r->timer, round_pause_ns, start_round);
+        env_timer_start(cluster_env(r->cluster), &r->timer, round_pause_ns, start_round);
 }
 
 static int check_nodes(struct majority_recovery *r)
 {
-    uint64_t now = env_now_ns(r->cluster->env);
+    uint64_t now = env_now_ns(cluster_env(r->cluster));
     for (unsigned i = 0; i < r->poll.count; i++) {
         const struct survivor *s = &r->poll.survivors[i];
         if (s->status == 0 && s->response->n_reachable > 0)
@@ -135,7 +140,7 @@ static void on_committed(void *data, int status, const Flotilla__ControllerRespo
     if (free_if_ended(r))
         return;
     r->view_is_stale = true;
-    r->responded_ns = env_now_ns(r->cluster->env);
+    r->responded_ns = env_now_ns(cluster_env(r->cluster));
     if (status != 0 || response->error != 0) {
         r->has_recorded = false;
         (void)recovery_explain(r, 0, "%s",
@@ -168,30 +173,30 @@ static int check_request(struct majority_recovery *r)
     if (r->lost_count > CLUSTER_HOSTS_MAX)
         return recovery_explain(r, ERR_INVALID_ARGUMENT, "name at most %d lost nodes", CLUSTER_HOSTS_MAX);
     for (size_t i = 0; i < r->lost_count; i++)
-        if (r->lost[i] == host_of_node(c->self.id))
+        if (r->lost[i] == host_of_node(cluster_self(c)))
             return recovery_explain(r, ERR_UNSAFE,
                                     "node %" PRIu32 " is not lost: it has received this request",
-                                    host_of_node(c->self.id));
-    if (list_first(&c->recoveries) != &r->node)
+                                    host_of_node(cluster_self(c)));
+    if (list_first(&recoveries_of(c)->running) != &r->node)
         return recovery_explain(r, ERR_CONFLICT,
                                 "node %" PRIu32 " is running another recovery; try again later",
-                                host_of_node(c->self.id));
+                                host_of_node(cluster_self(c)));
     return RECOVERY_DONE;
 }
 
 static void begin(struct env_timer *timer)
 {
     struct majority_recovery *r = container_of(timer, struct majority_recovery, timer);
-    const struct raft_group *group = r->cluster->metadata_log.group;
+    const struct raft_group *group = cluster_metadata_log(r->cluster)->group;
     if ((group == NULL || raft_group_role(group) == RAFT_GROUP_FAILED) &&
-        env_now_ns(r->cluster->env) - r->responded_ns < silence_max_ns) {
+        env_now_ns(cluster_env(r->cluster)) - r->responded_ns < silence_max_ns) {
         /* The replica may still be opening. */
-        env_timer_start(r->cluster->env, timer, round_pause_ns, begin);
+        env_timer_start(cluster_env(r->cluster), timer, round_pause_ns, begin);
         return;
     }
     int rc = check_request(r);
     if (rc == RECOVERY_DONE)
-        rc = recovery_adopt_view(r, metadata_log_preview(&r->cluster->metadata_log));
+        rc = recovery_adopt_view(r, metadata_log_preview(cluster_metadata_log(r->cluster)));
     r->view_is_stale = true;
     proceed(r, rc);
 }
@@ -200,7 +205,7 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
                      struct recovery_report *report, void (*cb)(struct cluster_op *op))
 {
     struct majority_recovery *r = memory_zalloc(sizeof *r);
-    cluster_op_begin(op, c->env, cb);
+    cluster_op_begin(op, cluster_env(c), cb);
     r->cluster = r->poll.cluster = c;
     r->poll.done = on_polled;
     r->op = op;
@@ -208,10 +213,10 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
     r->lost_count = lost_count;
     for (size_t i = 0; i < lost_count && i < CLUSTER_HOSTS_MAX; i++)
         r->lost[i] = lost[i];
-    r->responded_ns = env_now_ns(c->env);
+    r->responded_ns = env_now_ns(cluster_env(c));
     r->deadline_ns =
         r->responded_ns + (op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
-    list_push(&c->recoveries, &r->node);
-    env_timer_start(c->env, &r->timer, 0, begin);
+    list_push(&recoveries_of(c)->running, &r->node);
+    env_timer_start(cluster_env(c), &r->timer, 0, begin);
     async_submitted(&op->async);
 }

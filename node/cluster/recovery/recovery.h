@@ -15,7 +15,9 @@
 #ifndef CLUSTER_RECOVERY_RECOVERY_H
 #define CLUSTER_RECOVERY_RECOVERY_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/cluster_op.h"
+#include "node/cluster/common/parts.h"
+#include "node/cluster/common/view.h"
 #include "node/cluster/recovery/report.h"
 
 /* Recovers from the loss of the hosts in `lost`, which is copied, with all their cores. Retired nodes count
@@ -28,6 +30,16 @@
  *   ERR_TIMED_OUT     The recovery is incomplete. */
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,
                      struct recovery_report *report, void (*cb)(struct cluster_op *op));
+
+struct recoveries {
+    struct list running; /* The recoveries that this node runs. */
+    uint64_t total;
+};
+
+static inline struct recoveries *recoveries_of(const struct cluster *c)
+{
+    return cluster_parts(c)->recoveries;
+}
 
 /* Fails the recoveries that this node runs. Call it before requests_close. */
 void recoveries_close(struct cluster *c);

@@ -1,10 +1,15 @@
 /* Reports the two losses that no running replica can report: LOSS_REMOVED_REPLICA and LOSS_FORK. Each check
  * compares the table with the journal and the metadata, so neither a restart nor a new controller loses a
  * report. */
-#include "node/cluster/internal.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_tracking.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 
 enum { CHECK_INTERVAL_MS = 1000, COMMANDS_PER_CHECK = 128 };
 
@@ -37,8 +42,8 @@ static void report_if_unknown(struct replica_check *check, const Flotilla__Known
 static Flotilla__KnownLoss describe_fork(const struct cluster *c, uint64_t raft_group_id)
 {
     struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
-    return describe(LOSS_FORK, raft_group_id, state.term << 32 | c->self.id);
+    journal_get(cluster_options(c)->journal, raft_group_id, &state);
+    return describe(LOSS_FORK, raft_group_id, state.term << 32 | cluster_self(c));
 }
 
 static void check_fork(void *data, uint64_t raft_group_id)
@@ -58,18 +63,18 @@ static void on_metadata_fork_reported(void *data, int status, const Flotilla__Co
 {
     struct cluster *c = data;
     (void)uncertain; /* The table ignores a repetition. */
-    c->replica_losses.has_reported_metadata |= status == 0 && response->error == 0;
+    replica_losses_of(c)->has_reported_metadata |= status == 0 && response->error == 0;
 }
 
 /* This node's table belongs to its own history, so only the controller's response confirms the report. */
 static void check_metadata_fork(struct replica_check *check)
 {
     struct cluster *c = check->cluster;
-    if (c->replica_losses.has_reported_metadata || env_sabotaged(c->env, SABOTAGE_LOSS_FORGOTTEN))
+    if (replica_losses_of(c)->has_reported_metadata || env_sabotaged(cluster_env(c), SABOTAGE_LOSS_FORGOTTEN))
         return;
 
     Flotilla__KnownLoss loss = describe_fork(c, METADATA_GROUP_ID);
-    loss.node_id = c->self.id;
+    loss.node_id = cluster_self(c);
     loss.time_ms = cluster_time_ms(c);
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(REPORT_LOSS, .report_loss = &loss));
@@ -126,7 +131,7 @@ static void check_removed_replicas(struct replica_check *check)
     const struct cluster *c = check->cluster;
     size_t retired;
     metadata_retired_nodes(cluster_metadata(c), &retired);
-    if (retired == 0 || cluster_controller(c) != c->self.id)
+    if (retired == 0 || cluster_controller(c) != cluster_self(c))
         return;
 
     metadata_each_stored_topic(cluster_metadata(c), check_topic, check);
@@ -137,15 +142,15 @@ static void check_removed_replicas(struct replica_check *check)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, replica_losses.timer);
+    struct cluster *c = container_of(timer, struct replica_losses, timer)->cluster;
     struct replica_check check = {.cluster = c};
-    if (c->phase != CLUSTER_RUNNING)
+    if (cluster_phase(c) != CLUSTER_RUNNING)
         return;
 
     if (cluster_replica_is_contradicted(c, METADATA_GROUP_ID)) {
         check_metadata_fork(&check);
     } else if (cluster_metadata_current(c)) {
-        journal_each(c->options.journal, check_fork, &check);
+        journal_each(cluster_options(c)->journal, check_fork, &check);
         check_removed_replicas(&check);
     }
     if (check.due > 0)
@@ -154,6 +159,7 @@ static void on_timer(struct env_timer *timer)
 
 void replica_losses_step(struct cluster *c)
 {
-    if (!env_timer_running(&c->replica_losses.timer))
-        env_timer_start(c->env, &c->replica_losses.timer, CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
+    if (!env_timer_running(&replica_losses_of(c)->timer))
+        env_timer_start(cluster_env(c), &replica_losses_of(c)->timer, CHECK_INTERVAL_MS * NS_PER_MS,
+                        on_timer);
 }

@@ -1,7 +1,6 @@
 /* The definitions and the access tables are changed in a copy of the metadata, whose functions keep them
  * consistent. The nodes and the replicas are then exchanged in the snapshot message. */
 #include "node/cluster/recovery/restored_metadata.h"
-#include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/known_losses.h"
@@ -261,7 +260,7 @@ static void adapt(struct metadata *m, const struct metadata *host)
     m->feature_level = host->feature_level;
     merge_cluster_record(m, host);
     losses_drop_unfinished(&m->losses); /* They describe replicas that the restore replaces. */
-    m->secrets.erase_below = 0; /* The new metadata log begins with this snapshot. */
+    m->secrets.erase_below = 0;         /* The new metadata log begins with this snapshot. */
     if (m->secrets.key_id == 0)
         m->secrets.key_id = host->secrets.key_id;
 }

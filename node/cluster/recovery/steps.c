@@ -36,7 +36,7 @@ int recovery_adopt_view(struct majority_recovery *r, struct metadata *view)
     r->view = view;
     if (metadata_node_count(view) == 0)
         return recovery_explain(r, ERR_UNSAFE, "node %" PRIu32 " has no metadata; use another survivor",
-                                host_of_node(r->cluster->self.id));
+                                host_of_node(cluster_self(r->cluster)));
     /* A survivor that was unknown so far may have a higher log. */
     r->view_is_stale = poll_set_survivors(&r->poll, view, r->lost, r->lost_count);
     r->groups = memory_realloc(r->groups, size);
@@ -115,7 +115,8 @@ static const struct surviving_replica *choose(const struct majority_recovery *r,
                                               const struct surviving_replicas *s)
 {
     const struct surviving_replica *chosen = choice_highest_log(s);
-    for (unsigned i = 0; env_sabotaged(r->cluster->env, SABOTAGE_SHORTEST_RECOVERED) && i < s->count; i++)
+    for (unsigned i = 0; env_sabotaged(cluster_env(r->cluster), SABOTAGE_SHORTEST_RECOVERED) && i < s->count;
+         i++)
         if (s->list[i].position.last_index < chosen->position.last_index)
             chosen = &s->list[i];
     return chosen;
@@ -131,7 +132,7 @@ static void take_over(struct majority_recovery *r, const struct partition_meta *
     takeover.raft_group_id = p != NULL ? p->raft_group_id : METADATA_GROUP_ID;
     takeover.last_term = chosen->position.last_term;
     takeover.last_index = chosen->position.last_index;
-    (void)consensus_leader_of(r->cluster->options.consensus, takeover.raft_group_id, &known_term);
+    (void)consensus_leader_of(cluster_options(r->cluster)->consensus, takeover.raft_group_id, &known_term);
     takeover.term = choice_term(s, p != NULL && p->members_term > known_term ? p->members_term : known_term);
     takeover.learners = learners;
     for (unsigned i = 0; i < s->count && (p == NULL || takeover.n_learners + 1 < NODE_SET_MAX); i++)

@@ -1,7 +1,10 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
-#include "node/cluster/internal.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
 #include "proto/node_id.h"
@@ -13,8 +16,8 @@ enum { FREEZE_MS = 2 * ATTEMPT_TIMEOUT_MS };
 static struct raft_group *group_of(const struct cluster *c, uint64_t raft_group_id)
 {
     return raft_group_id == METADATA_GROUP_ID
-               ? c->metadata_log.group
-               : c->options.replicas->group(c->options.replicas_data, raft_group_id);
+               ? cluster_metadata_log(c)->group
+               : cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, raft_group_id);
 }
 
 /* ---- taking over ---- */
@@ -24,7 +27,7 @@ static bool learners_are_valid(const struct cluster *c, const Flotilla__Recovery
     if (t->n_learners >= CLUSTER_NODES_MAX)
         return false;
     for (size_t i = 0; i < t->n_learners; i++) {
-        if (t->learners[i] == 0 || t->learners[i] == c->self.id)
+        if (t->learners[i] == 0 || t->learners[i] == cluster_self(c))
             return false;
         for (size_t k = 0; k < i; k++)
             if (t->learners[k] == t->learners[i])
@@ -45,7 +48,7 @@ static struct slice first_command(const struct cluster *c, const Flotilla__Recov
     body.loss = &loss;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = &body;
-    return metadata_log_command_batch(c->env, METADATA_ENTRY(&command));
+    return metadata_log_command_batch(cluster_env(c), METADATA_ENTRY(&command));
 }
 
 /* Has no effect if the replica has changed since it was chosen. The next round then chooses again. */
@@ -65,7 +68,7 @@ static void take_over(struct cluster *c, const Flotilla__Recovery__PeerRequest *
         (void)raft_group_take_over(group, &takeover);
         known_loss_report_recovery(c, request->n_lost > 0 ? request->lost[0] : 0);
         slice_unref(&batch);
-    } else if (metadata_version(c->metadata_log.metadata) >= request->metadata_version) {
+    } else if (metadata_version(cluster_metadata(c)) >= request->metadata_version) {
         (void)raft_group_take_over(group, &takeover);
     }
 }
@@ -82,7 +85,7 @@ static bool describe(const struct cluster *c, uint64_t raft_group_id, Flotilla__
     flotilla__recovery__replica__init(replica);
     replica->raft_group_id = raft_group_id;
     if (group == NULL || !raft_group_position(group, &position)) {
-        journal_get(c->options.journal, raft_group_id, &state);
+        journal_get(cluster_options(c)->journal, raft_group_id, &state);
         return state.term != 0;
     }
     replica->is_running = true;
@@ -128,7 +131,7 @@ static void pack_response(const struct cluster *c, const Flotilla__Recovery__Pee
 
 static struct slice pack_metadata(const struct cluster *c)
 {
-    struct metadata *m = metadata_log_preview(&c->metadata_log);
+    struct metadata *m = metadata_log_preview(cluster_metadata_log(c));
     struct bytes packed;
     bytes_init(&packed);
     metadata_snapshot(m, &packed);
@@ -162,7 +165,7 @@ static void change_replicas(struct cluster *c, const Flotilla__Recovery__PeerReq
 int survivor_serve(struct cluster *c, const Flotilla__Recovery__PeerRequest *request, struct bytes *header,
                    struct slice *metadata)
 {
-    if (c->phase != CLUSTER_RUNNING)
+    if (cluster_phase(c) != CLUSTER_RUNNING)
         return ERR_NOT_READY;
     if (request->n_lost > CLUSTER_HOSTS_MAX || request->n_describe > CLUSTER_PARTITIONS_MAX + 1)
         return ERR_TOO_LARGE;

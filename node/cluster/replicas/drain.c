@@ -5,7 +5,12 @@
  * The node then waits until the new leaders are ready. A new leader must commit its first entry on a majority
  * of disks. A node that closed its files during that time could not be part of the majority, and its final
  * syncs would slow down any node that shares its disk. */
-#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/replicas/replica_events.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 
 enum {
     MOVES_MAX = 64,
@@ -32,7 +37,7 @@ static uint32_t best_target(const struct cluster *c, struct raft_group *group)
     const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t second_best = 0;
     for (unsigned i = 0; i < count; i++) {
-        if (nodes_share_host(replicas[i], c->self.id) || !leadership_may_go_to(c, replicas[i]) ||
+        if (nodes_share_host(replicas[i], cluster_self(c)) || !leadership_may_go_to(c, replicas[i]) ||
             !raft_group_replica_can_take_over(group, replicas[i]) ||
             leadership_avoids_returned(c, group, replicas[i])) {
             continue;
@@ -53,7 +58,7 @@ static bool has_live_peer(const struct cluster *c, struct raft_group *group)
     unsigned count;
     const uint32_t *replicas = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (!nodes_share_host(replicas[i], c->self.id) && leadership_may_go_to(c, replicas[i])) {
+        if (!nodes_share_host(replicas[i], cluster_self(c)) && leadership_may_go_to(c, replicas[i])) {
             return true;
         }
     }
@@ -81,10 +86,10 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
     if (led->is_moving || !raft_group_is_ready_leader(group)) {
         return;
     }
-    if (c->leadership.transfer_count >= MOVES_MAX) {
+    if (leadership_of(c)->transfer_count >= MOVES_MAX) {
         /* The last pass must count all leaderships. */
-        c->leadership.next_due_group =
-            scan->now < c->leadership.transfer_all.deadline_ns ? raft_group_id(group) : 0;
+        leadership_of(c)->next_due_group =
+            scan->now < leadership_of(c)->transfer_all.deadline_ns ? raft_group_id(group) : 0;
         return;
     }
     uint32_t target = best_target(c, group);
@@ -97,10 +102,12 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
 static void visit_from(struct drain_scan *scan, struct replica *replica)
 {
     struct cluster *c = scan->cluster;
-    c->leadership.next_due_group = 0;
-    for (; replica != NULL && c->leadership.next_due_group == 0; replica = replica->hh.next) {
+    leadership_of(c)->next_due_group = 0;
+    for (; replica != NULL && leadership_of(c)->next_due_group == 0; replica = replica->hh.next) {
         if (replica->state == REPLICA_RUNNING) {
-            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
+            visit(scan,
+                  cluster_options(c)->replicas->group(cluster_options(c)->replicas_data,
+                                                      replica->raft_group_id),
                   &replica->led);
         }
     }
@@ -111,24 +118,24 @@ static void visit_all(struct drain_scan *scan)
 {
     struct cluster *c = scan->cluster;
     struct replica *due;
-    HASH_FIND(hh, c->reconciler.replicas, &c->leadership.next_due_group, sizeof(uint64_t), due);
-    if (due != NULL && scan->now < c->leadership.transfer_all.deadline_ns) {
+    HASH_FIND(hh, reconciler_of(c)->replicas, &leadership_of(c)->next_due_group, sizeof(uint64_t), due);
+    if (due != NULL && scan->now < leadership_of(c)->transfer_all.deadline_ns) {
         visit_from(scan, due);
         scan->movable++; /* Only a complete pass may end the drain. */
         return;
     }
-    visit_from(scan, c->reconciler.replicas);
+    visit_from(scan, reconciler_of(c)->replicas);
     /* Transfer the metadata log last, so that this node can serve controller requests as long as possible. */
     if (scan->movable == 0) {
-        visit(scan, c->metadata_log.group, &c->leadership.metadata_log);
-    } else if (c->metadata_log.is_ready) {
+        visit(scan, cluster_metadata_log(c)->group, &leadership_of(c)->metadata_log);
+    } else if (cluster_metadata_log(c)->is_ready) {
         scan->leads++;
     }
 }
 
 static void on_timer(struct env_timer *timer)
 {
-    transfer_all_step(container_of(timer, struct cluster, leadership.transfer_all_timer));
+    transfer_all_step(container_of(timer, struct known_leadership, transfer_all_timer)->cluster);
 }
 
 static bool should_continue(struct transfer_all *h, const struct drain_scan *scan)
@@ -142,20 +149,20 @@ static bool should_continue(struct transfer_all *h, const struct drain_scan *sca
 
 void transfer_all_step(struct cluster *c)
 {
-    struct transfer_all *h = &c->leadership.transfer_all;
+    struct transfer_all *h = &leadership_of(c)->transfer_all;
     if (!h->is_active) {
         return;
     }
-    struct drain_scan scan = {.cluster = c, .now = env_now_ns(c->env)};
-    if (c->phase == CLUSTER_RUNNING) {
+    struct drain_scan scan = {.cluster = c, .now = env_now_ns(cluster_env(c))};
+    if (cluster_phase(c) == CLUSTER_RUNNING) {
         visit_all(&scan);
     }
     if (should_continue(h, &scan)) {
-        env_timer_start(c->env, &c->leadership.transfer_all_timer, STEP_MS * NS_PER_MS, on_timer);
+        env_timer_start(cluster_env(c), &leadership_of(c)->transfer_all_timer, STEP_MS * NS_PER_MS, on_timer);
         return;
     }
     h->is_active = false;
-    env_timer_stop(c->env, &c->leadership.transfer_all_timer);
+    env_timer_stop(cluster_env(c), &leadership_of(c)->transfer_all_timer);
     h->cb(h->data, scan.leads);
 }
 
@@ -163,21 +170,21 @@ static void reset_moved_flags(struct cluster *c)
 {
     struct replica *replica;
     struct replica *next;
-    HASH_ITER (hh, c->reconciler.replicas, replica, next) {
+    HASH_ITER (hh, reconciler_of(c)->replicas, replica, next) {
         replica->led.was_moved = false;
     }
-    c->leadership.metadata_log.was_moved = false;
+    leadership_of(c)->metadata_log.was_moved = false;
 }
 
 void cluster_transfer_leaderships(struct cluster *c, uint64_t timeout_ms,
                                   void (*cb)(void *data, unsigned still_leads), void *data)
 {
     reset_moved_flags(c);
-    c->leadership.transfer_all = (struct transfer_all){
+    leadership_of(c)->transfer_all = (struct transfer_all){
         .is_active = true,
-        .deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS,
+        .deadline_ns = env_now_ns(cluster_env(c)) + timeout_ms * NS_PER_MS,
         .cb = cb,
         .data = data,
     };
-    env_timer_start(c->env, &c->leadership.transfer_all_timer, 0, on_timer);
+    env_timer_start(cluster_env(c), &leadership_of(c)->transfer_all_timer, 0, on_timer);
 }

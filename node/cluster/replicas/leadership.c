@@ -5,9 +5,15 @@
  * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
  * cause a burst of elections. */
 #include "node/cluster/replicas/leadership.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/replicas/replica_events.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -37,10 +43,10 @@ struct requested_transfer {
 static struct leader_state *find_leader_state(struct cluster *c, uint64_t raft_group_id)
 {
     if (raft_group_id == METADATA_GROUP_ID) {
-        return &c->leadership.metadata_log;
+        return &leadership_of(c)->metadata_log;
     }
     struct replica *replica = NULL;
-    HASH_FIND(hh, c->reconciler.replicas, &raft_group_id, sizeof raft_group_id, replica);
+    HASH_FIND(hh, reconciler_of(c)->replicas, &raft_group_id, sizeof raft_group_id, replica);
     return replica == NULL ? NULL : &replica->led;
 }
 
@@ -54,18 +60,18 @@ static void on_transferred(void *data, int status)
     if (c == NULL) {
         return;
     }
-    c->leadership.transfer_count--;
-    c->leadership.leads_only_own = false;
+    leadership_of(c)->transfer_count--;
+    leadership_of(c)->leads_only_own = false;
     struct leader_state *led = find_leader_state(c, id);
     if (led != NULL) {
         *led = (struct leader_state){.was_moved = status == 0};
     }
     if (status != 0) {
-        c->leadership.transfers_failed_total++;
+        leadership_of(c)->transfers_failed_total++;
         if (led != NULL) {
-            led->not_before_ns = env_now_ns(c->env) + failed_pause_ns;
+            led->not_before_ns = env_now_ns(cluster_env(c)) + failed_pause_ns;
         }
-        LOG(c->logger, LOG_DEBUG, "leadership transfer failed", "group_id=%" PRIu64 " error=%s", id,
+        LOG(cluster_logger(c), LOG_DEBUG, "leadership transfer failed", "group_id=%" PRIu64 " error=%s", id,
             error_name(status));
     }
     cluster_wake(c);
@@ -79,14 +85,14 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_
     struct requested_transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
     t->raft_group_id = raft_group_id(group);
-    list_push(&c->leadership.transfers, &t->node);
-    c->leadership.transfer_count++;
+    list_push(&leadership_of(c)->transfers, &t->node);
+    leadership_of(c)->transfer_count++;
     led->is_moving = true;
     if (raft_group_transfer(group, target, on_transferred, t) == 0) {
-        c->leadership.transfers_total++;
+        leadership_of(c)->transfers_total++;
         return true;
     }
-    c->leadership.transfer_count--;
+    leadership_of(c)->transfer_count--;
     led->is_moving = false;
     list_remove(&t->node);
     free(t);
@@ -102,17 +108,17 @@ static bool is_unfit(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
     (void)raft_group_voters(group, &count);
-    return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
+    return cluster_node_draining(c, cluster_self(c)) || (count > 2 && raft_group_disk_is_full(group));
 }
 
 bool leadership_may_go_to(const struct cluster *c, uint32_t node_id)
 {
-    return cluster_node_alive(c, node_id) && !rpc_peer_status(c->options.rpc, node_id).is_stopping;
+    return cluster_node_alive(c, node_id) && !rpc_peer_status(cluster_options(c)->rpc, node_id).is_stopping;
 }
 
 static bool is_healthy_successor(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
 {
-    return node_id != c->self.id && raft_group_replica_in_sync(group, node_id) &&
+    return node_id != cluster_self(c) && raft_group_replica_in_sync(group, node_id) &&
            leadership_may_go_to(c, node_id) && !cluster_node_draining(c, node_id) &&
            !cluster_node_disk_is_slow(c, node_id);
 }
@@ -132,22 +138,23 @@ bool leadership_has_fast_successor(const struct cluster *c, const struct raft_gr
 bool cluster_is_connected_for(const struct cluster *c, uint32_t node_id, uint64_t duration_ns)
 {
     const struct peer_state *peer = cluster_peer_state(c, node_id);
-    return peer != NULL && peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns >= duration_ns;
+    return peer != NULL && peer->up_since_ns != 0 &&
+           env_now_ns(cluster_env(c)) - peer->up_since_ns >= duration_ns;
 }
 
 /* A node may have returned with a new IP address. Clients then have the old one in a DNS cache, or wait for a
  * connection to it to time out. */
 static bool clients_find(const struct cluster *c, uint32_t node_id)
 {
-    uint64_t delay_ms = c->options.leader_return_delay_ms;
-    return delay_ms == 0 || env_sabotaged(c->env, SABOTAGE_RETURN_UNDELAYED) ||
+    uint64_t delay_ms = cluster_options(c)->leader_return_delay_ms;
+    return delay_ms == 0 || env_sabotaged(cluster_env(c), SABOTAGE_RETURN_UNDELAYED) ||
            cluster_is_connected_for(c, node_id, delay_ms * NS_PER_MS);
 }
 
 static bool can_serve(const struct cluster *c, const struct raft_group *group, uint32_t node_id)
 {
     return clients_find(c, node_id) &&
-           !consensus_peer_is_loading(c->options.consensus, node_id, raft_group_id(group));
+           !consensus_peer_is_loading(cluster_options(c)->consensus, node_id, raft_group_id(group));
 }
 
 /* Returns the first other voter that is healthy, is in sync and can serve, or 0. */
@@ -171,12 +178,13 @@ bool leadership_avoids_returned(const struct cluster *c, const struct raft_group
 void cluster_yield_leadership(struct cluster *c, uint64_t raft_group_id)
 {
     struct leader_state *led = find_leader_state(c, raft_group_id);
-    if (c->phase == CLUSTER_CLOSING || led == NULL || led->is_moving ||
-        env_now_ns(c->env) < led->not_before_ns || c->leadership.transfer_count >= SLOW_DISK_MOVES_MAX ||
-        c->leadership.transfer_all.is_active) {
+    if (cluster_phase(c) == CLUSTER_CLOSING || led == NULL || led->is_moving ||
+        env_now_ns(cluster_env(c)) < led->not_before_ns ||
+        leadership_of(c)->transfer_count >= SLOW_DISK_MOVES_MAX || leadership_of(c)->transfer_all.is_active) {
         return;
     }
-    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
+    struct raft_group *group =
+        cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, raft_group_id);
     uint32_t target = group != NULL && raft_group_is_ready_leader(group) ? find_successor(c, group) : 0;
     if (target != 0 && cluster_is_connected_for(c, target, link_up_ns)) {
         (void)leadership_move(c, group, led, target);
@@ -191,8 +199,8 @@ static bool must_step_down(const struct cluster *c, const struct raft_group *gro
 /* A sibling has the same disk. It is a better leader only than a surplus core, which is draining alone. */
 static bool shares_fate(const struct cluster *c, uint32_t node_id)
 {
-    return node_id == c->self.id ||
-           (nodes_share_host(node_id, c->self.id) && !cluster_node_draining(c, c->self.id));
+    return node_id == cluster_self(c) ||
+           (nodes_share_host(node_id, cluster_self(c)) && !cluster_node_draining(c, cluster_self(c)));
 }
 
 /* Returns the first of `nodes` that is alive, is not draining and has no slow disk, or this node if there is
@@ -202,14 +210,14 @@ static uint32_t choose_leader_node(const struct cluster *c, const struct raft_gr
                                    const uint32_t *nodes, unsigned count)
 {
     bool leaves = must_step_down(c, group);
-    uint32_t last_resort = c->self.id;
+    uint32_t last_resort = cluster_self(c);
     for (unsigned i = 0; i < count; i++) {
         if (!leadership_may_go_to(c, nodes[i]) || cluster_node_draining(c, nodes[i]) ||
             (leaves && (shares_fate(c, nodes[i]) || !raft_group_replica_can_take_over(group, nodes[i]) ||
                         leadership_avoids_returned(c, group, nodes[i])))) {
             continue;
         }
-        if (nodes[i] == c->self.id || !cluster_node_disk_is_slow(c, nodes[i])) {
+        if (nodes[i] == cluster_self(c) || !cluster_node_disk_is_slow(c, nodes[i])) {
             return nodes[i];
         }
         if (is_unfit(c, group) && !leadership_has_fast_successor(c, group)) {
@@ -234,7 +242,7 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
         led->since_ns = now;
     }
     bool leaves = must_step_down(c, group);
-    bool in_sync = target != c->self.id && raft_group_replica_in_sync(group, target) &&
+    bool in_sync = target != cluster_self(c) && raft_group_replica_in_sync(group, target) &&
                    (leaves || !slow_disk_is_suspected(c, target));
     if (led->target != target || !in_sync || led->target_in_sync_ns == 0) {
         led->target = target;
@@ -252,7 +260,8 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
 
 static void check_replica(struct cluster *c, struct replica *replica, uint64_t now)
 {
-    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+    struct raft_group *group =
+        cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, replica->raft_group_id);
     if (group == NULL) {
         return;
     }
@@ -263,29 +272,29 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
     unsigned count;
     const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t target = choose_leader_node(c, group, replicas, count);
-    if (replicas[0] != c->self.id) {
-        c->leadership.leads_only_own = false;
+    if (replicas[0] != cluster_self(c)) {
+        leadership_of(c)->leads_only_own = false;
     }
-    unsigned moves_max = c->disk.check.is_slow ? SLOW_DISK_MOVES_MAX : MOVES_MAX;
+    unsigned moves_max = slow_disk_of(c)->check.is_slow ? SLOW_DISK_MOVES_MAX : MOVES_MAX;
     if (!is_due(c, group, &replica->led, target, now)) {
         return;
     }
-    if (c->leadership.transfer_count < moves_max) {
+    if (leadership_of(c)->transfer_count < moves_max) {
         (void)leadership_move(c, group, &replica->led, target);
-    } else if (c->leadership.next_due_group == 0) {
-        c->leadership.next_due_group = replica->raft_group_id;
+    } else if (leadership_of(c)->next_due_group == 0) {
+        leadership_of(c)->next_due_group = replica->raft_group_id;
     }
 }
 
 /* Continues where the last check ran out of slots. A pass after each transfer would be quadratic. */
 static void continue_transfers(struct cluster *c)
 {
-    struct known_leadership *l = &c->leadership;
+    struct known_leadership *l = leadership_of(c);
     struct replica *replica;
-    HASH_FIND(hh, c->reconciler.replicas, &l->next_due_group, sizeof l->next_due_group, replica);
+    HASH_FIND(hh, reconciler_of(c)->replicas, &l->next_due_group, sizeof l->next_due_group, replica);
     for (l->next_due_group = 0; replica != NULL && l->next_due_group == 0; replica = replica->hh.next) {
         if (replica->state == REPLICA_RUNNING) {
-            check_replica(c, replica, env_now_ns(c->env));
+            check_replica(c, replica, env_now_ns(cluster_env(c)));
         }
     }
 }
@@ -293,20 +302,21 @@ static void continue_transfers(struct cluster *c)
 void leadership_note_change(struct cluster *c, uint64_t raft_group_id)
 {
     struct replica *replica;
-    HASH_FIND(hh, c->reconciler.replicas, &raft_group_id, sizeof raft_group_id, replica);
-    struct raft_group *group = replica != NULL && replica->state == REPLICA_RUNNING
-                                   ? c->options.replicas->group(c->options.replicas_data, raft_group_id)
-                                   : NULL;
+    HASH_FIND(hh, reconciler_of(c)->replicas, &raft_group_id, sizeof raft_group_id, replica);
+    struct raft_group *group =
+        replica != NULL && replica->state == REPLICA_RUNNING
+            ? cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, raft_group_id)
+            : NULL;
     if (group == NULL) {
         return;
     }
     unsigned count;
     const uint32_t *voters = raft_group_voters(group, &count);
-    if (consensus_leader_of(c->options.consensus, raft_group_id, NULL) != c->self.id &&
+    if (consensus_leader_of(cluster_options(c)->consensus, raft_group_id, NULL) != cluster_self(c) &&
         !raft_group_is_ready_leader(group)) {
         reset_leader_state(&replica->led);
-    } else if (count == 0 || voters[0] != c->self.id) {
-        c->leadership.leads_only_own = false;
+    } else if (count == 0 || voters[0] != cluster_self(c)) {
+        leadership_of(c)->leads_only_own = false;
     }
 }
 
@@ -314,19 +324,19 @@ void leadership_note_change(struct cluster *c, uint64_t raft_group_id)
  * preferred leader. */
 static void check_metadata_log(struct cluster *c, uint64_t now)
 {
-    struct leader_state *led = &c->leadership.metadata_log;
-    if (!c->metadata_log.is_ready) {
+    struct leader_state *led = &leadership_of(c)->metadata_log;
+    if (!cluster_metadata_log(c)->is_ready) {
         reset_leader_state(led);
         return;
     }
     unsigned count;
-    const uint32_t *voters = raft_group_voters(c->metadata_log.group, &count);
-    uint32_t target = c->self.id;
-    if (must_step_down(c, c->metadata_log.group)) {
-        target = choose_leader_node(c, c->metadata_log.group, voters, count);
+    const uint32_t *voters = raft_group_voters(cluster_metadata_log(c)->group, &count);
+    uint32_t target = cluster_self(c);
+    if (must_step_down(c, cluster_metadata_log(c)->group)) {
+        target = choose_leader_node(c, cluster_metadata_log(c)->group, voters, count);
     }
-    if (is_due(c, c->metadata_log.group, led, target, now)) {
-        (void)leadership_move(c, c->metadata_log.group, led, target);
+    if (is_due(c, cluster_metadata_log(c)->group, led, target, now)) {
+        (void)leadership_move(c, cluster_metadata_log(c)->group, led, target);
     }
 }
 
@@ -334,9 +344,9 @@ static void check_replicas(struct cluster *c, uint64_t now)
 {
     struct replica *replica;
     struct replica *next;
-    c->leadership.leads_only_own = true;
-    c->leadership.next_due_group = 0;
-    HASH_ITER (hh, c->reconciler.replicas, replica, next) {
+    leadership_of(c)->leads_only_own = true;
+    leadership_of(c)->next_due_group = 0;
+    HASH_ITER (hh, reconciler_of(c)->replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
             check_replica(c, replica, now);
         }
@@ -346,9 +356,9 @@ static void check_replicas(struct cluster *c, uint64_t now)
 /* Skips the partitions if the policy cannot move any of them, so that idle ones cost no CPU time. */
 static void check_all(struct cluster *c)
 {
-    uint64_t now = env_now_ns(c->env);
-    if (!c->leadership.leads_only_own || cluster_node_draining(c, c->self.id) || c->disk.check.is_slow ||
-        consensus_disk_is_full(c->options.consensus)) {
+    uint64_t now = env_now_ns(cluster_env(c));
+    if (!leadership_of(c)->leads_only_own || cluster_node_draining(c, cluster_self(c)) ||
+        slow_disk_of(c)->check.is_slow || consensus_disk_is_full(cluster_options(c)->consensus)) {
         check_replicas(c, now);
     }
     check_metadata_log(c, now);
@@ -356,8 +366,8 @@ static void check_all(struct cluster *c)
 
 void leadership_step(struct cluster *c)
 {
-    struct known_leadership *l = &c->leadership;
-    bool draining = cluster_node_draining(c, c->self.id);
+    struct known_leadership *l = leadership_of(c);
+    bool draining = cluster_node_draining(c, cluster_self(c));
     if (!l->needs_check && draining == l->was_draining) {
         if (l->next_due_group != 0 && !l->transfer_all.is_active) {
             continue_transfers(c);
@@ -375,14 +385,14 @@ static void on_timer(struct env_timer *timer);
 
 static void start_timer(struct cluster *c)
 {
-    uint64_t delay_ms = CHECK_MS - CHECK_JITTER_MS + env_random(c->env) % (2 * CHECK_JITTER_MS);
-    env_timer_start(c->env, &c->leadership.timer, delay_ms * NS_PER_MS, on_timer);
+    uint64_t delay_ms = CHECK_MS - CHECK_JITTER_MS + env_random(cluster_env(c)) % (2 * CHECK_JITTER_MS);
+    env_timer_start(cluster_env(c), &leadership_of(c)->timer, delay_ms * NS_PER_MS, on_timer);
 }
 
 static void on_timer(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, leadership.timer);
-    c->leadership.needs_check = true;
+    struct cluster *c = container_of(timer, struct known_leadership, timer)->cluster;
+    leadership_of(c)->needs_check = true;
     start_timer(c);
     /* This periodic wakeup also drives the module's other time-based retries. */
     cluster_wake(c);
@@ -395,9 +405,9 @@ void leadership_start(struct cluster *c)
 
 void leadership_stop(struct cluster *c)
 {
-    struct known_leadership *l = &c->leadership;
-    env_timer_stop(c->env, &l->timer);
-    env_timer_stop(c->env, &l->transfer_all_timer);
+    struct known_leadership *l = leadership_of(c);
+    env_timer_stop(cluster_env(c), &l->timer);
+    env_timer_stop(cluster_env(c), &l->transfer_all_timer);
     l->transfer_all.is_active = false;
     while (!list_empty(&l->transfers)) {
         struct requested_transfer *t = LIST_ITEM(list_first(&l->transfers), struct requested_transfer, node);
@@ -405,4 +415,18 @@ void leadership_stop(struct cluster *c)
         t->cluster = NULL;
     }
     l->transfer_count = 0;
+}
+
+void leadership_request_check(struct cluster *c)
+{
+    leadership_of(c)->needs_check = true;
+    cluster_wake(c);
+}
+
+void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
+{
+    (void)node_id;
+    (void)term;
+    leadership_note_change(c, raft_group_id);
+    cluster_wake(c);
 }

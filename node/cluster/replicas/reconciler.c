@@ -1,19 +1,26 @@
 /* The reconciler makes the local replicas match the cluster metadata. It starts missing replicas,
  * reconfigures changed ones, and stops and erases deleted and moved ones. The number of concurrent starts and
  * stops is limited; other replicas wait in queues. */
-#include "node/cluster/archive_changes.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/base/assert.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/recovery/holders.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_tracking.h"
 #include "node/cluster/replicas/removal.h"
+#include "node/cluster/replicas/replica_events.h"
+#include "node/cluster/replicas/replica_mover.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/claims.h"
 #include "node/storage/journal/journal_reports.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,7 +83,7 @@ static bool is_in_transition(const struct replica *replica)
 static const struct partition_meta *partition_of(const struct cluster *c, uint64_t raft_group_id)
 {
     const struct partition_meta *partition = NULL;
-    (void)metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition);
+    (void)metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition);
     return partition;
 }
 
@@ -84,8 +91,7 @@ static const struct partition_meta *partition_of(const struct cluster *c, uint64
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
-    const struct topic_meta *topic =
-        metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition);
+    const struct topic_meta *topic = metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition);
     if (topic != NULL) {
         snprintf(name, REPLICA_NAME_SIZE, "%s/%" PRIu32, topic->name, partition->index);
     } else {
@@ -104,7 +110,7 @@ static void retry_at(struct reconciler *r, uint64_t retry_ns)
 /* Marks the replica as failed and schedules a retry. Returns the backoff in milliseconds. */
 static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_pause_ns)
 {
-    uint64_t now = env_now_ns(c->env);
+    uint64_t now = env_now_ns(cluster_env(c));
     uint64_t pause_ns = retry_note_failure(&replica->retry, now, first_pause_ns);
     /* Space may return at any moment, and writes may be waiting for this replica. */
     if (replica->failure == ERR_NO_SPACE && pause_ns > retry_pause_ns) {
@@ -112,15 +118,8 @@ static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_
     }
     replica->state = REPLICA_FAILED;
     replica->retry_ns = now + pause_ns;
-    retry_at(&c->reconciler, replica->retry_ns);
+    retry_at(reconciler_of(c), replica->retry_ns);
     return pause_ns / NS_PER_MS;
-}
-
-bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id)
-{
-    struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
-    return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
 /* Returns true if the metadata records the replica's deletion, so its files may be erased. Files are kept if
@@ -129,8 +128,8 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
  * leaving these files as the last copy. */
 static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
-    return metadata_group_was_deleted(c->metadata_log.metadata, raft_group_id) &&
-           !metadata_group_was_skipped(c->metadata_log.metadata, raft_group_id) &&
+    return metadata_group_was_deleted(cluster_metadata(c), raft_group_id) &&
+           !metadata_group_was_skipped(cluster_metadata(c), raft_group_id) &&
            !cluster_replica_is_contradicted(c, raft_group_id) &&
            !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
@@ -147,62 +146,63 @@ void reconciler_queue_stop(struct reconciler *r, struct replica *replica, bool e
 
 static void stop_next(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
+    struct reconciler *r = reconciler_of(c);
     while (r->stopping < STOPPING_MAX && !list_empty(&r->leaving)) {
         struct replica *replica = LIST_ITEM(list_first(&r->leaving), struct replica, node);
         list_remove(&replica->node);
         replica->state = REPLICA_STOPPING;
         r->stopping++;
         /* The callback may call cluster_replica_stopped synchronously, which frees `replica`. */
-        c->options.replicas->stop(c->options.replicas_data, replica->raft_group_id,
-                                  replica->erase_after_stop);
+        cluster_options(c)->replicas->stop(cluster_options(c)->replicas_data, replica->raft_group_id,
+                                           replica->erase_after_stop);
     }
 }
 
 void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, raft_group_id);
+    struct replica *replica = find(reconciler_of(c), raft_group_id);
     if (replica == NULL || replica->state != REPLICA_STOPPING) {
         return;
     }
-    c->reconciler.stopping--;
+    reconciler_of(c)->stopping--;
     const struct partition_meta *partition = partition_of(c, raft_group_id);
-    bool has_files = !replica->erase_after_stop && c->phase == CLUSTER_RUNNING;
+    bool has_files = !replica->erase_after_stop && cluster_phase(c) == CLUSTER_RUNNING;
     if (has_files && partition != NULL && removal_is_allowed(c, partition)) {
         removal_begin(c, replica, partition);
     } else if (has_files && replica->will_reopen) {
         replica->will_reopen = false;
         char name[REPLICA_NAME_SIZE];
         uint64_t pause_ms = fail(c, replica, reopen_pause_ns);
-        LOG(c->logger, LOG_WARN, "a failed replica will be reopened",
+        LOG(cluster_logger(c), LOG_WARN, "a failed replica will be reopened",
             "group=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name), pause_ms,
             replica->retry.failures);
         /* Force a full comparison: the topic may have been deleted during the stop. */
-        c->reconciler.has_run = false;
+        reconciler_of(c)->has_run = false;
     } else if (has_files && (partition != NULL || may_erase(c, raft_group_id))) {
         /* The metadata changed while the replica was stopping for its removal. */
         (void)fail(c, replica, reopen_pause_ns);
-        c->reconciler.has_run = false;
+        reconciler_of(c)->has_run = false;
     } else {
-        c->reconciler.has_run &= partition == NULL || !partition_has_replica(partition, c->self.id);
-        drop(&c->reconciler, replica);
+        reconciler_of(c)->has_run &= partition == NULL || !partition_has_replica(partition, cluster_self(c));
+        drop(reconciler_of(c), replica);
     }
     cluster_wake(c);
 }
 
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, raft_group_id);
-    if (replica == NULL || replica->state != REPLICA_RUNNING || c->phase != CLUSTER_RUNNING) {
+    struct replica *replica = find(reconciler_of(c), raft_group_id);
+    if (replica == NULL || replica->state != REPLICA_RUNNING || cluster_phase(c) != CLUSTER_RUNNING) {
         return;
     }
-    const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
+    const struct raft_group *group =
+        cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, raft_group_id);
     replica->failure = group != NULL ? raft_group_failure(group, NULL) : 0;
     if (replica->failure == RAFT_GROUP_PATCHED) {
         replica->retry.failures = 0;
     }
     replica->will_reopen = true;
-    reconciler_queue_stop(&c->reconciler, replica, false);
+    reconciler_queue_stop(reconciler_of(c), replica, false);
     cluster_wake(c);
 }
 
@@ -218,7 +218,8 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
 /* Passes the partition's preferred order to a running replica, and lets the mover check it. */
 static void note_placement(struct cluster *c, struct replica *replica, const struct partition_meta *partition)
 {
-    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+    struct raft_group *group =
+        cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, replica->raft_group_id);
     if (group == NULL) {
         return;
     }
@@ -229,29 +230,14 @@ static void note_placement(struct cluster *c, struct replica *replica, const str
 
 void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, raft_group_id);
+    struct replica *replica = find(reconciler_of(c), raft_group_id);
     leadership_note_change(c, raft_group_id);
-    if (replica != NULL && c->phase == CLUSTER_RUNNING) {
+    if (replica != NULL && cluster_phase(c) == CLUSTER_RUNNING) {
         replica_mover_note_change(c, replica);
     }
 }
 
 /* ---- the losses after which a replica continues ---- */
-
-static Flotilla__KnownLoss final_loss(enum loss_kind kind, const struct topic_meta *topic,
-                                      const struct partition_meta *partition)
-{
-    Flotilla__KnownLoss loss = FLOTILLA__KNOWN_LOSS__INIT;
-    loss.kind = kind;
-    loss.raft_group_id = partition->raft_group_id;
-    loss.first_offset = partition->start_offset;
-    loss.end_offset = -1;
-    loss.is_final = true;
-    loss.effects = strcmp(topic->name, OFFSETS_TOPIC) == 0        ? LOSS_DROPS_OFFSETS
-                   : strcmp(topic->name, TRANSACTIONS_TOPIC) == 0 ? LOSS_DROPS_TRANSACTIONS
-                                                                  : LOSS_REPEATS_DUPLICATE;
-    return loss;
-}
 
 static bool is_unfinished_empty_loss(const Flotilla__KnownLoss *loss)
 {
@@ -262,7 +248,7 @@ static bool is_unfinished_empty_loss(const Flotilla__KnownLoss *loss)
 static void report_displacement(struct cluster *c, const struct topic_meta *topic,
                                 const struct partition_meta *partition)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     size_t count;
     Flotilla__KnownLoss *const *losses = known_losses(m, &count);
     for (size_t i = 0; i < count; i++)
@@ -271,8 +257,8 @@ static void report_displacement(struct cluster *c, const struct topic_meta *topi
             return;
 
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
-    Flotilla__KnownLoss loss = final_loss(LOSS_EMPTY_REPLICA, topic, partition);
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
+    Flotilla__KnownLoss loss = known_loss_of_partition(LOSS_EMPTY_REPLICA, topic, partition);
     if (state.term != 0) {
         loss = known_loss_of_tail(m, LOSS_EMPTY_REPLICA, topic, partition);
         loss.first_index = HOLDER_HAS_OLDER_LOG;
@@ -281,7 +267,7 @@ static void report_displacement(struct cluster *c, const struct topic_meta *topi
     loss.is_final = false;
     loss.effects |= LOSS_STOPS_PARTITION;
     /* Each report needs its own key, or an earlier, completed loss would pass for it. */
-    env_random_bytes(c->env, &loss.occurrence, sizeof loss.occurrence);
+    env_random_bytes(cluster_env(c), &loss.occurrence, sizeof loss.occurrence);
     known_loss_keep_reporting(c, &loss);
 }
 
@@ -300,11 +286,11 @@ static bool is_only_voter(const struct partition_meta *partition, const struct j
  * would be lost with this one. */
 static bool lacks_copies(const struct cluster *c)
 {
-    bool lacks = !c->reconciler.orphans_checked || !list_empty(&c->reconciler.waiting);
+    bool lacks = !reconciler_of(c)->orphans_checked || !list_empty(&reconciler_of(c)->waiting);
 
-    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+    for (const struct replica *r = reconciler_of(c)->replicas; r != NULL; r = r->hh.next) {
         struct journal_group state;
-        journal_get(c->options.journal, r->raft_group_id, &state);
+        journal_get(cluster_options(c)->journal, r->raft_group_id, &state);
         const struct partition_meta *partition = partition_of(c, r->raft_group_id);
         if (is_held(r))
             return true;
@@ -317,13 +303,13 @@ static bool lacks_copies(const struct cluster *c)
 
 static void follow_empty_losses(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
-    uint64_t now_ns = env_now_ns(c->env);
+    struct reconciler *r = reconciler_of(c);
+    uint64_t now_ns = env_now_ns(cluster_env(c));
     if (now_ns < r->next_loss_check_ns)
         return;
 
     size_t count;
-    Flotilla__KnownLoss *const *losses = known_losses(c->metadata_log.metadata, &count);
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(c), &count);
     bool stands_in = false;
     for (size_t i = 0; i < count; i++) {
         struct replica *replica =
@@ -331,15 +317,16 @@ static void follow_empty_losses(struct cluster *c)
         /* Core 0 stands in for its siblings, because the former directory starts them only once it is
          * accepted. */
         stands_in |= is_unfinished_empty_loss(losses[i]) && losses[i]->state == LOSS_OPEN &&
-                     losses[i]->node_id != c->self.id && host_of_node(losses[i]->node_id) == c->self.id;
+                     losses[i]->node_id != cluster_self(c) &&
+                     host_of_node(losses[i]->node_id) == cluster_self(c);
         if (replica == NULL)
             continue;
 
         const struct partition_meta *partition = partition_of(c, replica->raft_group_id);
         r->next_loss_check_ns = now_ns + loss_check_interval_ns;
         if (replica->state == REPLICA_RUNNING) {
-            struct raft_group *g =
-                c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+            struct raft_group *g = cluster_options(c)->replicas->group(cluster_options(c)->replicas_data,
+                                                                       replica->raft_group_id);
             if (g != NULL && raft_group_role(g) == RAFT_GROUP_LEADER)
                 known_loss_end(c, losses[i]->id);
         } else if (partition != NULL && !holder_awaits_acceptance(c, partition)) {
@@ -350,55 +337,20 @@ static void follow_empty_losses(struct cluster *c)
     }
 
     enum claim_lack lack = stands_in ? LACKS_ONLY_REPLICA : LACKS_NOTHING;
-    if (!stands_in && rpc_is_refilling(c->options.rpc) && lacks_copies(c)) {
+    if (!stands_in && rpc_is_refilling(cluster_options(c)->rpc) && lacks_copies(c)) {
         r->next_loss_check_ns = now_ns + loss_check_interval_ns;
         lack = LACKS_COPIES;
     }
-    rpc_report_lack(c->options.rpc, lack);
+    rpc_report_lack(cluster_options(c)->rpc, lack);
 }
 
 void reconciler_note_loss_recorded(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, raft_group_id);
+    struct replica *replica = find(reconciler_of(c), raft_group_id);
     if (replica != NULL && is_held(replica)) {
-        list_push(&c->reconciler.waiting, &replica->node);
+        list_push(&reconciler_of(c)->waiting, &replica->node);
         cluster_wake(c);
     }
-}
-
-static void add_queue_effects(void *data, const struct queue_meta *q)
-{
-    (void)q;
-    ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
-}
-
-Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
-                                       const struct topic_meta *topic, const struct partition_meta *partition)
-{
-    Flotilla__KnownLoss loss = final_loss(kind, topic, partition);
-    if (topic_config_compacts(&topic->config) && !topic->internal)
-        loss.effects |= LOSS_REVIVES_KEY;
-    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
-    return loss;
-}
-
-void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    const struct journal_cut cut = journal_get_cut(c->options.journal, raft_group_id);
-    if (cut.id == 0)
-        return;
-    const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(m, raft_group_id, &partition);
-    if (topic == NULL)
-        return;
-
-    Flotilla__KnownLoss loss =
-        known_loss_of_tail(m, cut.id % 2 == 0 ? LOSS_UNCERTAIN_TAIL : LOSS_TAIL, topic, partition);
-    loss.occurrence = cut.id;
-    if (cut.offset >= 0)
-        loss.first_offset = cut.offset;
-    known_loss_keep_reporting(c, &loss);
 }
 
 /* ---- starting ---- */
@@ -408,7 +360,7 @@ void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)
 static bool joins(const struct cluster *c, const struct partition_meta *partition)
 {
     struct node_set voters = partition_voters(partition);
-    return !node_set_has(&voters, c->self.id) ||
+    return !node_set_has(&voters, cluster_self(c)) ||
            (partition->members_index != 0 && partition->replica_count > 1);
 }
 
@@ -424,8 +376,8 @@ static uint32_t first_leader(const struct cluster *c, const struct partition_met
 static bool should_campaign(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
-    return state.term == 0 && !state.corrupt && first_leader(c, partition) == c->self.id &&
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
+    return state.term == 0 && !state.corrupt && first_leader(c, partition) == cluster_self(c) &&
            !joins(c, partition);
 }
 
@@ -436,8 +388,9 @@ static bool hold_for_operator(struct cluster *c, struct replica *replica)
     if (!cluster_replica_is_contradicted(c, replica->raft_group_id)) {
         return false;
     }
-    LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
-        "group=%s", replica_name(c, replica->raft_group_id, name));
+    LOG(cluster_logger(c), LOG_ERROR,
+        "a contradicted replica stays stopped; see docs/how-to/lost-majority.md", "group=%s",
+        replica_name(c, replica->raft_group_id, name));
     replica->state = REPLICA_FAILED;
     replica->retry_ns = UINT64_MAX;
     return true;
@@ -447,7 +400,7 @@ static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
+        metadata_topic_by_group(cluster_metadata(c), replica->raft_group_id, &partition);
     /* The topic was deleted while the replica was queued. The next reconciliation removes the replica. */
     if (topic == NULL) {
         (void)fail(c, replica, retry_pause_ns);
@@ -468,14 +421,14 @@ static void start(struct cluster *c, struct replica *replica)
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     replica->offset_floor = loss_floor_of_log(topic, partition).offset;
-    c->reconciler.starting++;
+    reconciler_of(c)->starting++;
     /* The callback may call cluster_replica_started synchronously. */
-    c->options.replicas->start(c->options.replicas_data, topic, partition, options);
+    cluster_options(c)->replicas->start(cluster_options(c)->replicas_data, topic, partition, options);
 }
 
 static void start_next(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
+    struct reconciler *r = reconciler_of(c);
     while (!list_empty(&r->waiting)) {
         struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
         if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX) || loss_report_is_due(c)) {
@@ -491,13 +444,13 @@ static void check_after_start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
-    if (topic == NULL && replica->state == REPLICA_RUNNING && c->phase == CLUSTER_RUNNING &&
+        metadata_topic_by_group(cluster_metadata(c), replica->raft_group_id, &partition);
+    if (topic == NULL && replica->state == REPLICA_RUNNING && cluster_phase(c) == CLUSTER_RUNNING &&
         may_erase(c, replica->raft_group_id)) {
-        reconciler_queue_stop(&c->reconciler, replica, true);
+        reconciler_queue_stop(reconciler_of(c), replica, true);
     } else if (topic == NULL || !is_current(replica, topic, partition) ||
-               !partition_has_replica(partition, c->self.id)) {
-        c->reconciler.has_run = false;
+               !partition_has_replica(partition, cluster_self(c))) {
+        reconciler_of(c)->has_run = false;
     }
     if (topic != NULL && replica->state == REPLICA_RUNNING) {
         note_placement(c, replica, partition);
@@ -508,22 +461,22 @@ static void retry_start(struct cluster *c, struct replica *replica)
 {
     char name[REPLICA_NAME_SIZE];
     uint64_t pause_ms = fail(c, replica, retry_pause_ns);
-    LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
+    LOG(cluster_logger(c), LOG_ERROR, "cannot start a replica, will try again",
         "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, replica->raft_group_id, name),
         error_name(replica->failure), pause_ms, replica->retry.failures);
 }
 
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
-    struct replica *replica = find(&c->reconciler, raft_group_id);
+    struct replica *replica = find(reconciler_of(c), raft_group_id);
     if (replica == NULL || replica->state != REPLICA_STARTING) {
         return;
     }
-    c->reconciler.starting--;
+    reconciler_of(c)->starting--;
     if (status == 0) {
         replica->state = REPLICA_RUNNING;
         replica->has_caught_up = false;
-        retry_note_success(&replica->retry, env_now_ns(c->env));
+        retry_note_success(&replica->retry, env_now_ns(cluster_env(c)));
         known_loss_report_cut(c, replica->raft_group_id); /* An earlier process may have left it. */
     } else {
         replica->failure = status;
@@ -537,8 +490,8 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
 
 static void retry_failed(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
-    uint64_t now = env_now_ns(c->env);
+    struct reconciler *r = reconciler_of(c);
+    uint64_t now = env_now_ns(cluster_env(c));
     if (r->retry_ns == 0 || now < r->retry_ns) {
         return;
     }
@@ -561,8 +514,8 @@ static void retry_failed(struct cluster *c)
 /* Returns true if this node has caught up with a controller's metadata since it started. */
 static bool has_caught_up(const struct cluster *c)
 {
-    return c->reconciler.orphans_checked ||
-           (cluster_controller(c) != 0 && metadata_log_caught_up(&c->metadata_log));
+    return reconciler_of(c)->orphans_checked ||
+           (cluster_controller(c) != 0 && metadata_log_caught_up(cluster_metadata_log(c)));
 }
 
 /* Returns false while opening the replica could bring back a deleted or moved one. After a restart the
@@ -575,7 +528,7 @@ static bool has_caught_up(const struct cluster *c)
 static bool may_open(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
     bool has_state = state.term != 0 || state.corrupt;
     bool may_be_erased = state.wiped || is_only_voter(partition, &state);
     return (has_state && !may_be_erased && state.mark != JOURNAL_MARK_RECOVER) || has_caught_up(c);
@@ -584,7 +537,7 @@ static bool may_open(const struct cluster *c, const struct partition_meta *parti
 static void reconcile_partition(struct cluster *c, const struct topic_meta *topic,
                                 const struct partition_meta *partition)
 {
-    struct reconciler *r = &c->reconciler;
+    struct reconciler *r = reconciler_of(c);
     struct replica *replica = find(r, partition->raft_group_id);
     if (replica == NULL && !may_open(c, partition)) {
         r->has_deferred = true;
@@ -602,7 +555,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
         replica->config = topic->config;
         replica->start_offset = partition->start_offset;
         replica->offset_floor = loss_floor_of_log(topic, partition).offset;
-        c->options.replicas->configure(c->options.replicas_data, topic, partition);
+        cluster_options(c)->replicas->configure(cluster_options(c)->replicas_data, topic, partition);
     }
 }
 
@@ -610,9 +563,9 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
  * cluster_replica_stopped. */
 static void reconcile_unnamed(struct cluster *c, const struct partition_meta *partition)
 {
-    struct replica *replica = find(&c->reconciler, partition->raft_group_id);
+    struct replica *replica = find(reconciler_of(c), partition->raft_group_id);
     if (replica != NULL && !is_in_transition(replica) && removal_is_allowed(c, partition)) {
-        reconciler_queue_stop(&c->reconciler, replica, false);
+        reconciler_queue_stop(reconciler_of(c), replica, false);
     }
 }
 
@@ -631,7 +584,7 @@ static void reconcile_topic(void *data, const struct topic_meta *topic)
         if (topic->changed_entirely <= comparison->since && partition->changed <= comparison->since) {
             continue;
         }
-        if (partition_has_replica(partition, c->self.id)) {
+        if (partition_has_replica(partition, cluster_self(c))) {
             reconcile_partition(c, topic, partition);
         } else {
             reconcile_unnamed(c, partition);
@@ -647,22 +600,22 @@ static bool was_deleted(const void *metadata, uint64_t raft_group_id)
 static void stop_if_deleted(struct cluster *c, struct replica *replica)
 {
     if (replica != NULL && !is_in_transition(replica) && partition_of(c, replica->raft_group_id) == NULL) {
-        reconciler_queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
+        reconciler_queue_stop(reconciler_of(c), replica, may_erase(c, replica->raft_group_id));
     }
 }
 
 static void on_group_deleted(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;
-    c->reconciler.deleted_groups++;
-    stop_if_deleted(c, find(&c->reconciler, raft_group_id));
+    reconciler_of(c)->deleted_groups++;
+    stop_if_deleted(c, find(reconciler_of(c), raft_group_id));
 }
 
 static void stop_deleted(struct cluster *c)
 {
     enum { LEADERS_PER_DELETION = 64 };
-    struct reconciler *r = &c->reconciler;
-    const struct metadata *m = c->metadata_log.metadata;
+    struct reconciler *r = reconciler_of(c);
+    const struct metadata *m = cluster_metadata(c);
     const struct change_visitor visitor = {.group_deleted = on_group_deleted};
     bool checks_all = !metadata_read_changes(m, &r->change_cursor, visitor, c) || !r->has_run;
     for (struct replica *replica = r->replicas, *next; checks_all && replica != NULL; replica = next) {
@@ -672,15 +625,15 @@ static void stop_deleted(struct cluster *c)
     /* A late announcement adds a deleted group again, so the table needs a pass, which is amortized. */
     if (checks_all || r->deleted_groups * LEADERS_PER_DELETION > metadata_partition_count(m)) {
         r->deleted_groups = 0;
-        consensus_evict_deleted_groups(c->options.consensus, was_deleted, m);
+        consensus_evict_deleted_groups(cluster_options(c)->consensus, was_deleted, m);
     }
 }
 
 /* Reconciles only the topics that changed since the last run, because a cluster may have thousands. */
 static void compare(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
-    const struct metadata *m = c->metadata_log.metadata;
+    struct reconciler *r = reconciler_of(c);
+    const struct metadata *m = cluster_metadata(c);
     uint64_t since = r->has_run ? r->version : 0;
     metadata_each_changed_topic(m, since, reconcile_topic, &(struct comparison){c, since});
     stop_deleted(c);
@@ -694,13 +647,13 @@ static void compare(struct cluster *c)
 static void check_orphan(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;
-    if (!may_erase(c, raft_group_id) || find(&c->reconciler, raft_group_id) != NULL) {
+    if (!may_erase(c, raft_group_id) || find(reconciler_of(c), raft_group_id) != NULL) {
         return;
     }
     char name[REPLICA_NAME_SIZE];
-    LOG(c->logger, LOG_INFO, "erasing the files of a deleted partition", "group=%s",
+    LOG(cluster_logger(c), LOG_INFO, "erasing the files of a deleted partition", "group=%s",
         replica_name(c, raft_group_id, name));
-    reconciler_queue_stop(&c->reconciler, add(&c->reconciler, raft_group_id), true);
+    reconciler_queue_stop(reconciler_of(c), add(reconciler_of(c), raft_group_id), true);
 }
 
 /* Handles the directory of a partition that exists, but does not name this node. If the replica knows newer
@@ -711,12 +664,13 @@ static void check_directory(void *data, uint64_t raft_group_id)
     const struct partition_meta *partition = partition_of(c, raft_group_id);
     if (partition == NULL) {
         check_orphan(c, raft_group_id);
-    } else if (partition_has_replica(partition, c->self.id) || find(&c->reconciler, raft_group_id) != NULL) {
+    } else if (partition_has_replica(partition, cluster_self(c)) ||
+               find(reconciler_of(c), raft_group_id) != NULL) {
         return;
     } else if (removal_metadata_is_behind(c, partition)) {
-        list_push(&c->reconciler.waiting, &add(&c->reconciler, raft_group_id)->node);
+        list_push(&reconciler_of(c)->waiting, &add(reconciler_of(c), raft_group_id)->node);
     } else if (removal_is_allowed(c, partition)) {
-        removal_begin(c, add(&c->reconciler, raft_group_id), partition);
+        removal_begin(c, add(reconciler_of(c), raft_group_id), partition);
     }
 }
 
@@ -727,10 +681,10 @@ static void clear_unused_recovery_mark(void *data, uint64_t raft_group_id)
     struct cluster *c = data;
     const struct partition_meta *partition = partition_of(c, raft_group_id);
     struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
+    journal_get(cluster_options(c)->journal, raft_group_id, &state);
     if (state.mark == JOURNAL_MARK_RECOVER && partition != NULL &&
-        !partition_has_replica(partition, c->self.id) && find(&c->reconciler, raft_group_id) == NULL) {
-        journal_put_mark(c->options.journal, raft_group_id, JOURNAL_MARK_NONE);
+        !partition_has_replica(partition, cluster_self(c)) && find(reconciler_of(c), raft_group_id) == NULL) {
+        journal_put_mark(cluster_options(c)->journal, raft_group_id, JOURNAL_MARK_NONE);
     }
 }
 
@@ -738,23 +692,23 @@ static void clear_unused_recovery_mark(void *data, uint64_t raft_group_id)
  * has caught up with the metadata. */
 static void check_orphans(struct cluster *c)
 {
-    if (c->reconciler.orphans_checked || !has_caught_up(c)) {
+    if (reconciler_of(c)->orphans_checked || !has_caught_up(c)) {
         return;
     }
-    c->reconciler.orphans_checked = true;
-    int rc = data_dir_each_group(c->options.data_dir, check_directory, c);
+    reconciler_of(c)->orphans_checked = true;
+    int rc = data_dir_each_group(cluster_options(c)->data_dir, check_directory, c);
     if (rc != 0) {
-        LOG(c->logger, LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
+        LOG(cluster_logger(c), LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
     }
-    journal_each(c->options.journal, check_orphan, c);
-    journal_each(c->options.journal, clear_unused_recovery_mark, c);
+    journal_each(cluster_options(c)->journal, check_orphan, c);
+    journal_each(cluster_options(c)->journal, clear_unused_recovery_mark, c);
 }
 
 void cluster_erase_orphans(struct cluster *c)
 {
-    if (c->phase == CLUSTER_RUNNING && c->reconciler.orphans_checked) {
-        (void)data_dir_each_group(c->options.data_dir, check_orphan, c);
-        journal_each(c->options.journal, check_orphan, c);
+    if (cluster_phase(c) == CLUSTER_RUNNING && reconciler_of(c)->orphans_checked) {
+        (void)data_dir_each_group(cluster_options(c)->data_dir, check_orphan, c);
+        journal_each(cluster_options(c)->journal, check_orphan, c);
         cluster_wake(c);
     }
 }
@@ -768,10 +722,10 @@ void cluster_erase_orphans(struct cluster *c)
 static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
     const bool is_empty = state.term == 0 && !state.corrupt;
     if (is_empty && partition->replica_count > 1) {
-        journal_put_wiped(c->options.journal, partition->raft_group_id);
+        journal_put_wiped(cluster_options(c)->journal, partition->raft_group_id);
         return;
     }
 
@@ -782,7 +736,7 @@ static void mark_wiped(struct cluster *c, const struct partition_meta *partition
     }
 
     char name[REPLICA_NAME_SIZE];
-    LOG(c->logger, LOG_ERROR,
+    LOG(cluster_logger(c), LOG_ERROR,
         "the only replica of this partition is on this node's former disk, so the partition stays stopped",
         "group=%s", replica_name(c, partition->raft_group_id, name));
 }
@@ -791,7 +745,7 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 {
     struct cluster *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (partition_has_replica(&topic->partitions[i], c->self.id)) {
+        if (partition_has_replica(&topic->partitions[i], cluster_self(c))) {
             mark_wiped(c, &topic->partitions[i]);
         }
     }
@@ -803,27 +757,31 @@ static void mark_superseded(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;
     const struct partition_meta *partition = partition_of(c, raft_group_id);
-    if (partition == NULL || !partition_has_replica(partition, c->self.id) || partition->replica_count == 1)
+    if (partition == NULL || !partition_has_replica(partition, cluster_self(c)) ||
+        partition->replica_count == 1)
         return;
 
     struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
+    journal_get(cluster_options(c)->journal, raft_group_id, &state);
     const struct node_set voters = partition_voters(partition);
-    if (voters.count > 1 || !node_set_has(&voters, c->self.id) || !is_only_voter(partition, &state))
-        journal_put_wiped(c->options.journal, raft_group_id);
+    if (voters.count > 1 || !node_set_has(&voters, cluster_self(c)) || !is_only_voter(partition, &state))
+        journal_put_wiped(cluster_options(c)->journal, raft_group_id);
 }
 
 void reconciler_mark_all_wiped(struct cluster *c)
 {
-    journal_each(c->options.journal, mark_superseded, c);
-    metadata_each_stored_topic(c->metadata_log.metadata, mark_topic_wiped, c);
+    journal_each(cluster_options(c)->journal, mark_superseded, c);
+    metadata_each_stored_topic(cluster_metadata(c), mark_topic_wiped, c);
 }
 
 /* ---- main loop ---- */
 
-static void close_step(struct cluster *c)
+bool reconciler_close_step(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
+    struct reconciler *r = reconciler_of(c);
+    ASSERT(cluster_phase(c) == CLUSTER_CLOSING);
+    limit_report(cluster_env(c), LIMIT_REPLICAS, r, 0);
+
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, r->replicas, replica, next) {
@@ -837,26 +795,21 @@ static void close_step(struct cluster *c)
         }
     }
     stop_next(c);
-    if (reconciler_is_empty(r)) {
-        cluster_replicas_closed(c);
-    }
+    return reconciler_is_empty(r);
 }
 
 void reconciler_run(struct cluster *c)
 {
-    struct reconciler *r = &c->reconciler;
-    limit_report(c->env, LIMIT_REPLICAS, r, c->phase == CLUSTER_RUNNING ? HASH_COUNT(r->replicas) : 0);
-    if (c->phase == CLUSTER_CLOSING) {
-        close_step(c);
+    struct reconciler *r = reconciler_of(c);
+    limit_report(cluster_env(c), LIMIT_REPLICAS, r,
+                 cluster_phase(c) == CLUSTER_RUNNING ? HASH_COUNT(r->replicas) : 0);
+    if (cluster_phase(c) != CLUSTER_RUNNING) {
         return;
     }
-    if (c->phase != CLUSTER_RUNNING) {
+    if (!metadata_log_joined(cluster_metadata_log(c))) {
         return;
     }
-    if (!metadata_log_joined(&c->metadata_log)) {
-        return;
-    }
-    if (metadata_version(c->metadata_log.metadata) < r->version) {
+    if (metadata_version(cluster_metadata(c)) < r->version) {
         /* The metadata is being reloaded. Topics that are still missing from it must not be treated as
          * deleted. */
         return;
@@ -864,7 +817,7 @@ void reconciler_run(struct cluster *c)
     if (r->has_deferred && has_caught_up(c)) {
         r->has_deferred = r->has_run = false;
     }
-    if (!r->has_run || r->version != metadata_version(c->metadata_log.metadata)) {
+    if (!r->has_run || r->version != metadata_version(cluster_metadata(c))) {
         compare(c);
     }
     check_orphans(c);
@@ -872,4 +825,15 @@ void reconciler_run(struct cluster *c)
     retry_failed(c);
     start_next(c);
     stop_next(c);
+}
+
+bool replica_is_learner(const struct cluster *c, const struct replica *r)
+{
+    const struct metadata *m = cluster_metadata(c);
+    const struct partition_meta *partition;
+    if (metadata_move_count(m) == 0 || metadata_topic_by_group(m, r->raft_group_id, &partition) == NULL) {
+        return false;
+    }
+    const struct node_set voters = partition_voters(partition);
+    return !node_set_has(&voters, cluster_self(c));
 }

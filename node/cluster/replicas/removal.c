@@ -1,13 +1,16 @@
 /* The conditions for erasing a moved replica, and its records in the journal. */
 #include "node/cluster/replicas/removal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/replicas/reconciler.h"
+#include "node/cluster/replicas/replica_events.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 
 bool removal_metadata_is_behind(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
     return journal_members_are_newer(&state.members, partition->members_term, partition->members_index);
 }
 
@@ -17,10 +20,11 @@ bool removal_metadata_is_behind(const struct cluster *c, const struct partition_
 bool removal_is_allowed(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->raft_group_id, &state);
-    return !partition_has_replica(partition, c->self.id) &&
+    journal_get(cluster_options(c)->journal, partition->raft_group_id, &state);
+    return !partition_has_replica(partition, cluster_self(c)) &&
            (partition->members_index != 0 || state.wiped || state.term == 0) &&
-           (!removal_metadata_is_behind(c, partition) || env_sabotaged(c->env, SABOTAGE_ERASED_TOO_EARLY)) &&
+           (!removal_metadata_is_behind(c, partition) ||
+            env_sabotaged(cluster_env(c), SABOTAGE_ERASED_TOO_EARLY)) &&
            state.mark != JOURNAL_MARK_CONTRADICTED && !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
 
@@ -36,7 +40,7 @@ bool cluster_replica_has_moved_away(const struct cluster *c, uint64_t raft_group
         return false;
     return partition->members_index != 0 ||
            (cluster_is_connected_for(c, node_id, OPENING_MS * NS_PER_MS) &&
-            !consensus_peer_is_loading(c->options.consensus, node_id, raft_group_id));
+            !consensus_peer_is_loading(cluster_options(c)->consensus, node_id, raft_group_id));
 }
 
 static void on_marked(struct journal_wait *wait, int status)
@@ -44,7 +48,7 @@ static void on_marked(struct journal_wait *wait, int status)
     struct cluster *c = wait->data;
     if (status != 0)
         return; /* The journal has failed, so the node is about to stop. */
-    reconciler_queue_stop(&c->reconciler, container_of(wait, struct replica, marking), true);
+    reconciler_queue_stop(reconciler_of(c), container_of(wait, struct replica, marking), true);
     cluster_wake(c);
 }
 
@@ -52,15 +56,15 @@ static void on_marked(struct journal_wait *wait, int status)
 static void record_members(struct cluster *c, const struct partition_meta *partition)
 {
     journal_put_members(
-        c->options.journal, partition->raft_group_id,
+        cluster_options(c)->journal, partition->raft_group_id,
         (struct journal_members){.term = partition->members_term, .index = partition->members_index});
 }
 
 void removal_begin(struct cluster *c, struct replica *replica, const struct partition_meta *partition)
 {
     char name[REPLICA_NAME_SIZE];
-    struct journal *journal = c->options.journal;
-    LOG(c->logger, LOG_INFO, "erasing a replica that has moved to another node", "group=%s",
+    struct journal *journal = cluster_options(c)->journal;
+    LOG(cluster_logger(c), LOG_INFO, "erasing a replica that has moved to another node", "group=%s",
         replica_name(c, replica->raft_group_id, name));
     replica->state = REPLICA_MARKING;
     replica->marking.data = c;
@@ -71,13 +75,13 @@ void removal_begin(struct cluster *c, struct replica *replica, const struct part
 /* The records of one loop iteration become durable together, so the replica is never without a state. */
 void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id)
 {
-    struct journal *journal = c->options.journal;
+    struct journal *journal = cluster_options(c)->journal;
     const struct partition_meta *partition;
     struct journal_group state;
     journal_get(journal, raft_group_id, &state);
     journal_delete_group(journal, raft_group_id);
-    if (metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition) == NULL ||
-        env_sabotaged(c->env, SABOTAGE_TOMBSTONE_SKIPPED))
+    if (metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition) == NULL ||
+        env_sabotaged(cluster_env(c), SABOTAGE_TOMBSTONE_SKIPPED))
         return;
     journal_put_hard_state(journal, raft_group_id, state.term, state.vote);
     journal_put_wiped(journal, raft_group_id);

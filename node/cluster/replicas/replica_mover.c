@@ -1,8 +1,13 @@
 /* Compares each led partition with the metadata, and reports its members or takes the next step. */
-#include "node/cluster/internal.h"
-#include "node/cluster/replicas/move_step.h"
 #include "node/cluster/replicas/replica_mover.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/commands.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/replicas/move_step.h"
+#include "node/cluster/replicas/reconciler.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { PAUSE_MS = 200, REPORT_PARTITIONS_MAX = 1024 };
@@ -25,7 +30,7 @@ void replica_mover_init(struct replica_mover *mover)
 
 void replica_mover_stop(struct cluster *c)
 {
-    env_timer_stop(c->env, &c->mover.timer);
+    env_timer_stop(cluster_env(c), &mover_of(c)->timer);
 }
 
 static void put(struct list *list, struct replica *replica)
@@ -43,32 +48,32 @@ static struct replica *take_first(struct list *list)
 
 void replica_mover_note_change(struct cluster *c, struct replica *replica)
 {
-    put(&c->mover.due, replica);
+    put(&mover_of(c)->due, replica);
     cluster_wake(c);
 }
 
 static void on_pause_ended(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, mover.timer);
-    while (!list_empty(&c->mover.waiting))
-        replica_mover_note_change(c, take_first(&c->mover.waiting));
+    struct cluster *c = container_of(timer, struct replica_mover, timer)->cluster;
+    while (!list_empty(&mover_of(c)->waiting))
+        replica_mover_note_change(c, take_first(&mover_of(c)->waiting));
 }
 
 static void check_later(struct cluster *c, struct replica *replica)
 {
-    if (list_empty(&c->mover.waiting))
-        env_timer_start(c->env, &c->mover.timer, PAUSE_MS * NS_PER_MS, on_pause_ended);
-    put(&c->mover.waiting, replica);
+    if (list_empty(&mover_of(c)->waiting))
+        env_timer_start(cluster_env(c), &mover_of(c)->timer, PAUSE_MS * NS_PER_MS, on_pause_ended);
+    put(&mover_of(c)->waiting, replica);
 }
 
 /* Returns false unless this node is the ready leader and no change is in progress. The Raft group reports the
  * end of either state. */
 static bool load(const struct cluster *c, const struct replica *replica, struct led_partition *p)
 {
-    p->group = c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+    p->group = cluster_options(c)->replicas->group(cluster_options(c)->replicas_data, replica->raft_group_id);
     p->index = p->group != NULL ? raft_group_settled_members_index(p->group) : 0;
     if (p->index == 0 ||
-        metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &p->meta) == NULL)
+        metadata_topic_by_group(cluster_metadata(c), replica->raft_group_id, &p->meta) == NULL)
         return false;
     unsigned count, voter_count;
     const uint32_t *ids = raft_group_replicas(p->group, &count);
@@ -96,9 +101,9 @@ static void on_reported(void *data, int status, const Flotilla__ControllerRespon
 {
     (void)uncertain;
     struct cluster *c = data;
-    c->mover.is_reporting = false;
+    mover_of(c)->is_reporting = false;
     if (status == 0)
-        c->mover.reported_version = response->version;
+        mover_of(c)->reported_version = response->version;
     cluster_wake(c);
 }
 
@@ -121,8 +126,8 @@ static void send_report(struct cluster *c)
     struct report *reports = memory_alloc(REPORT_PARTITIONS_MAX * sizeof *reports);
     Flotilla__ReportMembers body = FLOTILLA__REPORT_MEMBERS__INIT;
     body.partitions = memory_alloc(REPORT_PARTITIONS_MAX * sizeof *body.partitions);
-    while (body.n_partitions < REPORT_PARTITIONS_MAX && !list_empty(&c->mover.unreported)) {
-        struct replica *replica = take_first(&c->mover.unreported);
+    while (body.n_partitions < REPORT_PARTITIONS_MAX && !list_empty(&mover_of(c)->unreported)) {
+        struct replica *replica = take_first(&mover_of(c)->unreported);
         struct report *r = &reports[body.n_partitions];
         if (load(c, replica, &r->partition) && !is_reported(&r->partition))
             body.partitions[body.n_partitions++] = fill_record(r);
@@ -130,8 +135,8 @@ static void send_report(struct cluster *c)
     }
     const Flotilla__ControllerRequest request =
         request_for_command(METADATA_COMMAND(REPORT_MEMBERS, .report_members = &body));
-    c->mover.is_reporting = body.n_partitions > 0;
-    if (c->mover.is_reporting)
+    mover_of(c)->is_reporting = body.n_partitions > 0;
+    if (mover_of(c)->is_reporting)
         request_send(c, &request, OPERATION_TIMEOUT_MS, on_reported, c);
     free(body.partitions);
     free(reports);
@@ -149,7 +154,7 @@ static void add_ready(struct node_set *ready, const struct raft_group *group, co
 static struct move_step next_step(const struct cluster *c, const struct led_partition *p)
 {
     struct partition_move move = *p->meta->move;
-    struct move_view view = {.leader = c->self.id};
+    struct move_view view = {.leader = cluster_self(c)};
     move.voters = p->voters;
     move.learners = p->learners;
     add_ready(&view.ready, p->group, &move.voters);
@@ -159,7 +164,7 @@ static struct move_step next_step(const struct cluster *c, const struct led_part
         if (cluster_node_disk_is_slow(c, id) || cluster_node_draining(c, id) ||
             leadership_avoids_returned(c, p->group, id))
             node_set_add(&view.avoided, id);
-        if (metadata_node_is_retired(c->metadata_log.metadata, id))
+        if (metadata_node_is_retired(cluster_metadata(c), id))
             node_set_add(&view.retired, id);
     }
     return move_next_step(&move, &view);
@@ -177,7 +182,7 @@ static void take_step(struct cluster *c, struct replica *replica, const struct l
         return;
     if (step.kind != STEP_TRANSFER)
         (void)raft_group_change_member(p->group, changes[step.kind], step.node_id);
-    else if (env_now_ns(c->env) >= replica->led.not_before_ns)
+    else if (env_now_ns(cluster_env(c)) >= replica->led.not_before_ns)
         (void)leadership_move(c, p->group, &replica->led, step.node_id);
 }
 
@@ -209,20 +214,20 @@ static void check(struct cluster *c, struct replica *replica)
     /* A report from a later term means that this node has been deposed. */
     if (!load(c, replica, &p) || p.meta->members_term > raft_group_term(p.group))
         return;
-    bool may_step = is_reported(&p) || (env_sabotaged(c->env, SABOTAGE_STALE_MOVE) && p.meta->move != NULL &&
-                                        next_step(c, &p).kind != STEP_WAIT);
+    bool may_step = is_reported(&p) || (env_sabotaged(cluster_env(c), SABOTAGE_STALE_MOVE) &&
+                                        p.meta->move != NULL && next_step(c, &p).kind != STEP_WAIT);
     if (!may_step && remove_sibling(c, &p))
         check_later(c, replica);
     else if (!may_step)
-        put(&c->mover.unreported, replica);
+        put(&mover_of(c)->unreported, replica);
     else if (p.meta->move != NULL)
         take_step(c, replica, &p);
 }
 
 void replica_mover_step(struct cluster *c)
 {
-    struct replica_mover *mover = &c->mover;
-    const struct metadata *m = c->metadata_log.metadata;
+    struct replica_mover *mover = mover_of(c);
+    const struct metadata *m = cluster_metadata(c);
     while (!list_empty(&mover->due))
         check(c, take_first(&mover->due));
     if (!list_empty(&mover->unreported) && !mover->is_reporting &&

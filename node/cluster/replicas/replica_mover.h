@@ -9,6 +9,7 @@
 #define CLUSTER_REPLICAS_REPLICA_MOVER_H
 
 #include "node/base/list.h"
+#include "node/cluster/common/parts.h"
 #include "node/env/env.h"
 
 struct cluster;
@@ -16,6 +17,7 @@ struct replica;
 
 /* A replica is in at most one of the lists. */
 struct replica_mover {
+    struct cluster *cluster;
     struct list due;        /* Replicas to check in the next step. */
     struct list unreported; /* Replicas whose members differ from the metadata. */
     struct list waiting;    /* Replicas that are checked again after a pause. */
@@ -23,6 +25,11 @@ struct replica_mover {
     bool is_reporting;
     uint64_t reported_version; /* The metadata version that contains the last report. */
 };
+
+static inline struct replica_mover *mover_of(const struct cluster *c)
+{
+    return cluster_parts(c)->mover;
+}
 
 void replica_mover_init(struct replica_mover *mover);
 /* Schedules a check of the replica, because its leader, members or target may have changed. */

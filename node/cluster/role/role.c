@@ -1,43 +1,44 @@
 /* Enforces and reports the cluster's role; see role.h. */
 #include "node/cluster/role/role.h"
-#include "node/cluster/internal.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_tracking.h"
 #include "node/cluster/role/role_outlook.h"
+#include "node/cluster/role/role_state.h"
 #include "node/consensus/image.h"
 
 static const struct archive_meta *archive_of(const struct cluster *c)
 {
-    return metadata_archive(c->metadata_log.metadata);
+    return metadata_archive(cluster_metadata(c));
 }
 
 enum cluster_role cluster_role(const struct cluster *c)
 {
     if (archive_of(c)->role != ROLE_PRIMARY)
         return archive_of(c)->role;
-    if (c->role.logged != ROLE_PRIMARY)
-        return c->role.logged;
+    if (role_state_of(c)->logged != ROLE_PRIMARY)
+        return role_state_of(c)->logged;
     /* The finding follows the metadata with a delay, in which a new topic or queue may already be used. */
-    bool is_obsolete = c->role.finding.role == ROLE_UNASSIGNED && archive_of(c)->is_assigned;
-    if (c->role.finding.role != ROLE_PRIMARY && !is_obsolete)
-        return c->role.finding.role;
-    return known_losses_stop_writes(c->metadata_log.metadata) ? ROLE_OUTDATED : ROLE_PRIMARY;
+    bool is_obsolete = role_state_of(c)->finding.role == ROLE_UNASSIGNED && archive_of(c)->is_assigned;
+    if (role_state_of(c)->finding.role != ROLE_PRIMARY && !is_obsolete)
+        return role_state_of(c)->finding.role;
+    return known_losses_stop_writes(cluster_metadata(c)) ? ROLE_OUTDATED : ROLE_PRIMARY;
 }
 
 bool cluster_is_checking_role(const struct cluster *c)
 {
-    const struct role_finding *f = &c->role.finding;
+    const struct role_finding *f = &role_state_of(c)->finding;
     return (f->is_checking || loss_report_is_due(c) ||
-            (f->expires_ms != 0 && env_uptime_ms(c->env) >= f->expires_ms)) &&
+            (f->expires_ms != 0 && env_uptime_ms(cluster_env(c)) >= f->expires_ms)) &&
            cluster_role(c) == ROLE_PRIMARY;
 }
 
 void cluster_set_role_finding(struct cluster *c, struct role_finding finding)
 {
-    if (c->phase == CLUSTER_RUNNING &&
-        (finding.role != c->role.finding.role || finding.is_checking != c->role.finding.is_checking))
+    if (cluster_phase(c) == CLUSTER_RUNNING && (finding.role != role_state_of(c)->finding.role ||
+                                                finding.is_checking != role_state_of(c)->finding.is_checking))
         cluster_wake(c);
-    c->role.finding = finding;
+    role_state_of(c)->finding = finding;
 }
 
 static int check_write(const struct cluster *c)
@@ -82,7 +83,7 @@ int64_t cluster_paused_ms(const struct cluster *c)
 
 int64_t cluster_restored_producer_id(const struct cluster *c)
 {
-    return metadata_restored_producer_id(c->metadata_log.metadata);
+    return metadata_restored_producer_id(cluster_metadata(c));
 }
 
 static int check_proposal(void *cluster, uint64_t raft_group_id)
@@ -93,7 +94,7 @@ static int check_proposal(void *cluster, uint64_t raft_group_id)
 /* Applying an entry enforces only the stored role, so a finding must stop the whole entry here. */
 int role_check_entry(const struct cluster *c, const Flotilla__MetadataEntry *entry)
 {
-    const struct metadata *m = c->metadata_log.metadata;
+    const struct metadata *m = cluster_metadata(c);
     if (!metadata_entry_is_permitted(m, entry))
         return ERR_NOT_PRIMARY;
     /* The check may end with the record of a loss, which skips the next ids. */
@@ -120,7 +121,7 @@ static void note_logged_role(void *data, const struct slice *batch)
                 ? m->set_archive->record
                 : NULL;
         if (archive != NULL && archive->role < CLUSTER_ROLES)
-            c->role.logged = (enum cluster_role)archive->role;
+            role_state_of(c)->logged = (enum cluster_role)archive->role;
         flotilla__metadata_entry__free_unpacked(entry, NULL);
     }
     batch_reader_close(&reader);
@@ -130,15 +131,16 @@ static void note_logged_role(void *data, const struct slice *batch)
  * controller. They would accept writes that no standby receives. */
 void role_start(struct cluster *c)
 {
-    const struct raft_group *group = consensus_running_group(c->options.consensus, METADATA_GROUP_ID);
+    const struct raft_group *group =
+        consensus_running_group(cluster_options(c)->consensus, METADATA_GROUP_ID);
     if (group != NULL)
         raft_group_each_unapplied(group, note_logged_role, c);
-    consensus_set_gate(c->options.consensus, check_proposal, c);
+    consensus_set_gate(cluster_options(c)->consensus, check_proposal, c);
 }
 
 void role_step(struct cluster *c)
 {
-    struct role_state *r = &c->role;
+    struct role_state *r = role_state_of(c);
     if (r->logged != ROLE_PRIMARY && cluster_metadata_current(c))
         r->logged = ROLE_PRIMARY;
     bool has_changed = r->reported != cluster_role(c) || r->was_paused != archive_of(c)->is_paused;
@@ -148,10 +150,10 @@ void role_step(struct cluster *c)
     r->was_paused = archive_of(c)->is_paused;
     r->was_checking = cluster_is_checking_role(c);
     if (has_changed)
-        LOG(c->logger, LOG_INFO, "the cluster's role has changed", "role=%s paused=%s",
+        LOG(cluster_logger(c), LOG_INFO, "the cluster's role has changed", "role=%s paused=%s",
             role_name(r->reported), r->was_paused ? "true" : "false");
-    if (c->options.queues_changed != NULL)
-        c->options.queues_changed(c->options.data);
+    if (cluster_options(c)->queues_changed != NULL)
+        cluster_options(c)->queues_changed(cluster_options(c)->data);
 }
 
 void role_check(const struct cluster *c, struct problem_list *list)

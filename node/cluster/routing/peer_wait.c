@@ -1,7 +1,11 @@
 #include "node/cluster/routing/peer_wait.h"
 
-#include "node/cluster/internal.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/routing/lease_state.h"
 #include "proto/schema/metadata.pb-c.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,13 +42,13 @@ static void destroy(struct peer_wait *w)
 
 static void note_informed(struct peer_wait *w, uint32_t node_id)
 {
-    const struct node_set *voters = &w->cluster->tracking.voters;
+    const struct node_set *voters = &peers_of(w->cluster)->voters;
     unsigned informed = 0;
     id_set_add(&w->informed, node_id);
     for (unsigned i = 0; i < voters->count; i++)
         informed += id_set_has(&w->informed, voters->ids[i]);
     if (w->leases_end_ms == 0 && informed > voters->count / 2)
-        w->leases_end_ms = env_uptime_ms(w->cluster->env) + ROUTING_LEASE_GRANTED_MS;
+        w->leases_end_ms = env_uptime_ms(cluster_env(w->cluster)) + ROUTING_LEASE_GRANTED_MS;
 }
 
 /* Like its peers, this node first gets some time to apply the version, because all its clients wait from the
@@ -52,11 +56,11 @@ static void note_informed(struct peer_wait *w, uint32_t node_id)
 static void inform_self(struct peer_wait *w)
 {
     struct cluster *c = w->cluster;
-    if (id_set_has(&w->informed, c->self.id))
+    if (id_set_has(&w->informed, cluster_self(c)))
         return;
     routing_lease_announce(c, w->version);
     routing_lease_add_holders(c, &w->holders);
-    note_informed(w, c->self.id);
+    note_informed(w, cluster_self(c));
 }
 
 static void read_response(struct peer_wait *w, struct announcement *a, const struct rpc_received *received)
@@ -101,11 +105,11 @@ static void announce(struct peer_wait *w, bool is_retry)
         a->request.data = w;
         a->is_retry = is_retry;
         a->is_pending =
-            rpc_request_send(c->options.rpc, &a->request, a->node_id, RPC_REQUEST_AWAIT_VERSION,
+            rpc_request_send(cluster_options(c)->rpc, &a->request, a->node_id, RPC_REQUEST_AWAIT_VERSION,
                              &(struct rpc_body){.header = &request.base}, timeout_ms, on_response) == 0;
         w->pending += a->is_pending;
     }
-    env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
+    env_timer_start(cluster_env(c), &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
 }
 
 static void on_timer(struct env_timer *timer)
@@ -118,12 +122,12 @@ static void on_timer(struct env_timer *timer)
 
 struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
 {
-    struct peer_wait *w = memory_zalloc(sizeof *w + c->peer_count * sizeof *w->announcements);
+    struct peer_wait *w = memory_zalloc(sizeof *w + cluster_peer_count(c) * sizeof *w->announcements);
     w->cluster = c;
     w->version = version;
-    for (unsigned i = 0; i < c->peer_count; i++)
-        if (c->peers[i].id != c->self.id)
-            w->announcements[w->count++].node_id = c->peers[i].id;
+    for (unsigned i = 0; i < cluster_peer_count(c); i++)
+        if (peers_of(c)->entries[i].id != cluster_self(c))
+            w->announcements[w->count++].node_id = peers_of(c)->entries[i].id;
     announce(w, false);
     return w;
 }
@@ -140,7 +144,8 @@ static bool all_holders_are_informed(const struct peer_wait *w)
 static bool awaits_first_attempt(const struct peer_wait *w)
 {
     for (const struct announcement *a = w->announcements; a < w->announcements + w->count; a++)
-        if (a->is_pending && !a->is_retry && !rpc_peer_is_silent(w->cluster->options.rpc, a->node_id))
+        if (a->is_pending && !a->is_retry &&
+            !rpc_peer_is_silent(cluster_options(w->cluster)->rpc, a->node_id))
             return true;
     return false;
 }
@@ -148,13 +153,13 @@ static bool awaits_first_attempt(const struct peer_wait *w)
 bool peer_wait_is_done(struct peer_wait *w)
 {
     struct cluster *c = w->cluster;
-    if (metadata_version(c->metadata_log.metadata) >= w->version)
+    if (metadata_version(cluster_metadata(c)) >= w->version)
         inform_self(w);
-    if (!id_set_has(&w->informed, c->self.id) || awaits_first_attempt(w) || w->leases_end_ms == 0 ||
-        (!all_holders_are_informed(w) && env_uptime_ms(c->env) < w->leases_end_ms))
+    if (!id_set_has(&w->informed, cluster_self(c)) || awaits_first_attempt(w) || w->leases_end_ms == 0 ||
+        (!all_holders_are_informed(w) && env_uptime_ms(cluster_env(c)) < w->leases_end_ms))
         return false;
-    if (w->version > c->queues.completed_version)
-        c->queues.completed_version = w->version;
+    if (w->version > routing_lease_of(c)->completed_version)
+        routing_lease_of(c)->completed_version = w->version;
     return true;
 }
 
@@ -175,7 +180,7 @@ void peer_wait_release(struct peer_wait *w)
 {
     if (w == NULL)
         return;
-    env_timer_stop(w->cluster->env, &w->timer);
+    env_timer_stop(cluster_env(w->cluster), &w->timer);
     w->cluster = NULL;
     if (w->pending == 0)
         destroy(w);

@@ -5,7 +5,7 @@
 #ifndef CLUSTER_ROUTING_PEER_WAIT_H
 #define CLUSTER_ROUTING_PEER_WAIT_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/view.h"
 
 /* The wait wakes the cluster regularly and at each response. Its steps should check peer_wait_is_done. */
 struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version);

@@ -2,9 +2,15 @@
  * env_uptime_ms, because a lease must also end while its machine is suspended. */
 #include "node/cluster/routing/routing_lease.h"
 
-#include "node/cluster/internal.h"
+#include "node/cluster/clock/cluster_time.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/role/role.h"
+#include "node/cluster/routing/lease_state.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
@@ -29,34 +35,36 @@ static uint64_t required_version(const struct routing_lease *l)
 
 static bool has_applied(const struct cluster *c, uint64_t version)
 {
-    return metadata_version(c->metadata_log.metadata) >= version;
+    return metadata_version(cluster_metadata(c)) >= version;
 }
 
 void routing_lease_announce(struct cluster *c, uint64_t version)
 {
-    if (version > c->lease.announced_version)
-        c->lease.announced_version = version;
+    if (version > routing_lease_of(c)->announced_version)
+        routing_lease_of(c)->announced_version = version;
 }
 
 bool routing_lease_is_behind(const struct cluster *c)
 {
-    return !has_applied(c, required_version(&c->lease));
+    return !has_applied(c, required_version(routing_lease_of(c)));
 }
 
 bool routing_lease_is_denied(const struct cluster *c)
 {
-    return env_timer_running(&c->lease.timer) && c->lease.failed_renewals > PEER_WAIT_MS / RETRY_INTERVAL_MS;
+    return env_timer_running(&routing_lease_of(c)->timer) &&
+           routing_lease_of(c)->failed_renewals > PEER_WAIT_MS / RETRY_INTERVAL_MS;
 }
 
 /* ---- the voter ---- */
 
 void routing_lease_add_holders(const struct cluster *c, struct id_set *holders)
 {
-    int64_t now_ms = env_uptime_ms(c->env);
-    for (unsigned i = 0; i < c->peer_count; i++)
-        if (c->peers[i].id != c->self.id &&
-            (now_ms < c->peers[i].lease_until_ms || now_ms < c->lease.unknown_grants_until_ms))
-            id_set_add(holders, c->peers[i].id);
+    int64_t now_ms = env_uptime_ms(cluster_env(c));
+    for (unsigned i = 0; i < cluster_peer_count(c); i++)
+        if (peers_of(c)->entries[i].id != cluster_self(c) &&
+            (now_ms < peers_of(c)->entries[i].lease_until_ms ||
+             now_ms < routing_lease_of(c)->unknown_grants_until_ms))
+            id_set_add(holders, peers_of(c)->entries[i].id);
 }
 
 /* Majorities of different sets of voters need not intersect, so both nodes must know the same set. */
@@ -73,10 +81,11 @@ void routing_lease_handle_request(void *data, struct rpc_call *call, const struc
     struct peer_state *holder = cluster_peer_state(c, rpc_call_sender(call));
     Flotilla__RoutingLeaseRequest *request =
         flotilla__routing_lease_request__unpack(NULL, received->header_size, received->header);
-    if (request != NULL && holder != NULL && c->lease.is_restored && has_same_voters(&c->lease, request)) {
+    if (request != NULL && holder != NULL && routing_lease_of(c)->is_restored &&
+        has_same_voters(routing_lease_of(c), request)) {
         Flotilla__RoutingLeaseResponse response = FLOTILLA__ROUTING_LEASE_RESPONSE__INIT;
-        response.version = required_version(&c->lease);
-        holder->lease_until_ms = env_uptime_ms(c->env) + ROUTING_LEASE_GRANTED_MS;
+        response.version = required_version(routing_lease_of(c));
+        holder->lease_until_ms = env_uptime_ms(cluster_env(c)) + ROUTING_LEASE_GRANTED_MS;
         rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     } else {
         rpc_respond(call, request == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
@@ -106,12 +115,12 @@ static void on_grant(struct rpc_request *rpc, int status, const struct rpc_recei
         status == 0 ? flotilla__routing_lease_response__unpack(NULL, received->header_size, received->header)
                     : NULL;
     if (c != NULL)
-        c->lease.grants[request->voter].request = NULL;
+        routing_lease_of(c)->grants[request->voter].request = NULL;
     if (c != NULL && response != NULL) {
         routing_lease_announce(c, response->version);
-        c->lease.grants[request->voter].until_ms = request->sent_ms + ROUTING_LEASE_MS;
-        count_grants(&c->lease);
-        if (!list_empty(&c->lease.unleased))
+        routing_lease_of(c)->grants[request->voter].until_ms = request->sent_ms + ROUTING_LEASE_MS;
+        count_grants(routing_lease_of(c));
+        if (!list_empty(&routing_lease_of(c)->unleased))
             cluster_wake(c);
     }
     flotilla__routing_lease_response__free_unpacked(response, NULL);
@@ -120,14 +129,15 @@ static void on_grant(struct rpc_request *rpc, int status, const struct rpc_recei
 
 static void request_grant(struct cluster *c, unsigned voter, int64_t now_ms)
 {
-    struct routing_lease *l = &c->lease;
+    struct routing_lease *l = routing_lease_of(c);
     Flotilla__RoutingLeaseRequest body = FLOTILLA__ROUTING_LEASE_REQUEST__INIT;
     body.voters = l->voters.ids;
     body.n_voters = l->voters.count;
     struct grant_request *request = memory_alloc(sizeof *request);
     *request = (struct grant_request){.cluster = c, .voter = voter, .sent_ms = now_ms};
-    if (rpc_request_send(c->options.rpc, &request->rpc, l->voters.ids[voter], RPC_REQUEST_ROUTING_LEASE,
-                         &(struct rpc_body){.header = &body.base}, REQUEST_TIMEOUT_MS, on_grant) == 0)
+    if (rpc_request_send(cluster_options(c)->rpc, &request->rpc, l->voters.ids[voter],
+                         RPC_REQUEST_ROUTING_LEASE, &(struct rpc_body){.header = &body.base},
+                         REQUEST_TIMEOUT_MS, on_grant) == 0)
         l->grants[voter].request = request;
     else
         free(request);
@@ -135,18 +145,18 @@ static void request_grant(struct cluster *c, unsigned voter, int64_t now_ms)
 
 static void renew(struct env_timer *timer)
 {
-    struct cluster *c = container_of(timer, struct cluster, lease.timer);
-    struct routing_lease *l = &c->lease;
-    int64_t now_ms = env_uptime_ms(c->env);
+    struct cluster *c = container_of(timer, struct routing_lease, timer)->cluster;
+    struct routing_lease *l = routing_lease_of(c);
+    int64_t now_ms = env_uptime_ms(cluster_env(c));
     bool is_awaited = !list_empty(&l->unleased);
     if (!is_awaited && now_ms - l->used_ms > IDLE_AFTER_MS)
         return;
     /* Routing stamps messages with the cluster time, so a node takes no lease before it knows that. */
     bool may_route = cluster_clock_trusted(c) && !cluster_is_checking_role(c);
     for (unsigned i = 0; i < l->voters.count && may_route; i++) {
-        if (l->voters.ids[i] == c->self.id && l->is_restored)
+        if (l->voters.ids[i] == cluster_self(c) && l->is_restored)
             l->grants[i].until_ms = now_ms + ROUTING_LEASE_MS;
-        else if (l->voters.ids[i] != c->self.id && l->grants[i].request == NULL)
+        else if (l->voters.ids[i] != cluster_self(c) && l->grants[i].request == NULL)
             request_grant(c, i, now_ms);
     }
     count_grants(l);
@@ -154,17 +164,17 @@ static void renew(struct env_timer *timer)
         cluster_wake(c);
     l->failed_renewals = now_ms < l->until_ms ? 0 : l->failed_renewals + 1;
     uint64_t interval_ms = now_ms < l->until_ms ? RENEWAL_INTERVAL_MS : RETRY_INTERVAL_MS;
-    env_timer_start(c->env, timer, interval_ms * NS_PER_MS, renew);
+    env_timer_start(cluster_env(c), timer, interval_ms * NS_PER_MS, renew);
 }
 
 bool cluster_may_route(struct cluster *c)
 {
-    struct routing_lease *l = &c->lease;
-    l->used_ms = env_uptime_ms(c->env);
-    if (!env_timer_running(&l->timer) && c->phase == CLUSTER_RUNNING)
+    struct routing_lease *l = routing_lease_of(c);
+    l->used_ms = env_uptime_ms(cluster_env(c));
+    if (!env_timer_running(&l->timer) && cluster_phase(c) == CLUSTER_RUNNING)
         renew(&l->timer);
     return (l->used_ms < l->until_ms && !routing_lease_is_behind(c)) ||
-           env_sabotaged(c->env, SABOTAGE_ROUTING_UNLEASED);
+           env_sabotaged(cluster_env(c), SABOTAGE_ROUTING_UNLEASED);
 }
 
 /* ---- waiting ---- */
@@ -172,11 +182,11 @@ bool cluster_may_route(struct cluster *c)
 void cluster_await_routing(struct cluster *c, struct routing_wait *wait,
                            void (*cb)(struct routing_wait *wait))
 {
-    struct routing_lease *l = &c->lease;
+    struct routing_lease *l = routing_lease_of(c);
     bool is_first = list_empty(&l->unleased);
-    *wait = (struct routing_wait){.cb = cb, .started_ms = env_uptime_ms(c->env)};
+    *wait = (struct routing_wait){.cb = cb, .started_ms = env_uptime_ms(cluster_env(c))};
     list_push(&l->unleased, &wait->node);
-    if (c->phase != CLUSTER_RUNNING)
+    if (cluster_phase(c) != CLUSTER_RUNNING)
         return;
     if (is_first && wait->started_ms >= l->until_ms)
         renew(&l->timer);
@@ -204,7 +214,7 @@ static struct routing_wait *first_wait(const struct list *list)
  * it waits, so slow links and continuous changes cannot starve it. */
 static void complete_waits(struct cluster *c)
 {
-    struct routing_lease *l = &c->lease;
+    struct routing_lease *l = routing_lease_of(c);
     struct routing_wait *wait;
     while ((wait = first_wait(&l->unleased)) != NULL && wait->started_ms < l->until_ms) {
         wait->version = required_version(l);
@@ -224,7 +234,7 @@ static void complete_waits(struct cluster *c)
 static void on_restored(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     struct cluster *c = data;
-    struct routing_lease *l = &c->lease;
+    struct routing_lease *l = routing_lease_of(c);
     (void)uncertain;
     l->is_restoring = false;
     if (status == ERR_SHUTTING_DOWN)
@@ -244,7 +254,7 @@ static void on_restored(void *data, int status, const Flotilla__ControllerRespon
  * discard versions that were announced. */
 static void restore(struct cluster *c)
 {
-    struct routing_lease *l = &c->lease;
+    struct routing_lease *l = routing_lease_of(c);
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION;
     request.read_version = true;
@@ -266,14 +276,14 @@ static void discard_grants(struct routing_lease *l)
 
 void routing_lease_step(struct cluster *c)
 {
-    struct routing_lease *l = &c->lease;
-    if (l->voters.count != c->tracking.voters.count ||
-        node_set_minus(&l->voters, &c->tracking.voters).count > 0) {
+    struct routing_lease *l = routing_lease_of(c);
+    if (l->voters.count != peers_of(c)->voters.count ||
+        node_set_minus(&l->voters, &peers_of(c)->voters).count > 0) {
         discard_grants(l);
-        l->voters = c->tracking.voters;
+        l->voters = peers_of(c)->voters;
         l->is_restored = false;
         /* Any node may hold a lease from the former voters, or from this node's previous process. */
-        l->unknown_grants_until_ms = env_uptime_ms(c->env) + ROUTING_LEASE_GRANTED_MS;
+        l->unknown_grants_until_ms = env_uptime_ms(cluster_env(c)) + ROUTING_LEASE_GRANTED_MS;
     }
     if (!l->is_restored && !l->is_restoring && cluster_controller(c) != 0)
         restore(c);
@@ -288,8 +298,8 @@ void routing_lease_init(struct routing_lease *l)
 
 void routing_lease_close(struct cluster *c)
 {
-    struct routing_lease *l = &c->lease;
-    env_timer_stop(c->env, &l->timer);
+    struct routing_lease *l = routing_lease_of(c);
+    env_timer_stop(cluster_env(c), &l->timer);
     discard_grants(l);
     l->is_restored = false;
     while (!list_empty(&l->unleased))

@@ -3,7 +3,7 @@
 #ifndef CLUSTER_UPGRADE_AUTOMATIC_H
 #define CLUSTER_UPGRADE_AUTOMATIC_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/view.h"
 
 /* Begins to raise the feature level to `level`, if this node is the controller, all nodes support the level,
  * and no earlier attempt is in flight. The caller polls metadata_feature_level, and repeats the call. */

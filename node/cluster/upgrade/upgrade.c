@@ -1,9 +1,15 @@
 /* Coordinates an upgrade: checks the nodes' versions, probes the nodes, asks them to prepare, and then asks
  * the controller to raise the level. See upgrade.h. */
-#include "node/cluster/internal.h"
+#include "node/cluster/upgrade/upgrade.h"
+#include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/operations/pending.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/upgrade/automatic.h"
+#include "node/cluster/upgrade/feature_levels.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -43,16 +49,16 @@ struct upgrade {
 
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id)
 {
-    return node_id == c->self.id ? c->self.max_feature_level
-                                 : rpc_peer_max_feature_level(c->options.rpc, node_id);
+    return node_id == cluster_self(c) ? cluster_self_node(c)->max_feature_level
+                                      : rpc_peer_max_feature_level(cluster_options(c)->rpc, node_id);
 }
 
 uint32_t cluster_available_feature_level(const struct cluster *c)
 {
-    uint32_t current = metadata_feature_level(c->metadata_log.metadata);
-    uint32_t common = c->self.max_feature_level;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+    uint32_t current = metadata_feature_level(cluster_metadata(c));
+    uint32_t common = cluster_self_node(c)->max_feature_level;
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        uint32_t max = cluster_node_max_feature_level(c, peers_of(c)->entries[i].id);
         common = max < common ? max : common;
     }
     return common > current ? common : current;
@@ -72,24 +78,10 @@ static struct cluster_op *detach(struct upgrade *u)
 {
     struct cluster_op *op = u->op;
     list_remove(&u->node);
-    env_timer_stop(u->cluster->env, &u->timer);
+    env_timer_stop(cluster_env(u->cluster), &u->timer);
     u->op = NULL;
     free_if_unused(u);
     return op;
-}
-
-static void prepend_rollback_warning(struct cluster_op *op)
-{
-    async_explain(
-        &op->async,
-        "the upgrade is incomplete and rollback is no longer possible; run the upgrade again (%.168s)",
-        op->error->message);
-}
-
-void upgrade_report_incomplete(struct cluster_op *op)
-{
-    op->status = ERR_TIMED_OUT;
-    prepend_rollback_warning(op);
 }
 
 static void finish(struct upgrade *u, int status)
@@ -98,7 +90,8 @@ static void finish(struct upgrade *u, int status)
     struct cluster_op *op = detach(u);
     op->status = status;
     if (is_preparing) {
-        upgrade_report_incomplete(op);
+        op->status = ERR_TIMED_OUT; /* The request may have had an effect. */
+        operation_warn_no_rollback(op);
     }
     async_complete(&op->async, op->status);
 }
@@ -121,9 +114,9 @@ void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_
     struct cluster *c = data;
     Flotilla__PrepareLevelRequest *request =
         flotilla__prepare_level_request__unpack(NULL, received->header_size, received->header);
-    int status = request == NULL               ? ERR_PROTOCOL
-                 : c->phase != CLUSTER_RUNNING ? ERR_INTERRUPTED
-                                               : prepared_level_raise(c, request->level);
+    int status = request == NULL                       ? ERR_PROTOCOL
+                 : cluster_phase(c) != CLUSTER_RUNNING ? ERR_INTERRUPTED
+                                                       : prepared_level_raise(c, request->level);
     flotilla__prepare_level_request__free_unpacked(request, NULL);
     rpc_respond(call, status, NULL);
 }
@@ -146,13 +139,13 @@ static void ask_to_prepare(struct upgrade *u, struct participant *p)
         p->status = 0; /* The node has been retired meanwhile. */
         return;
     }
-    if (node_id == c->self.id) {
+    if (node_id == cluster_self(c)) {
         p->status = prepared_level_raise(c, u->level);
         return;
     }
     Flotilla__PrepareLevelRequest request = FLOTILLA__PREPARE_LEVEL_REQUEST__INIT;
     request.level = u->level;
-    int rc = rpc_request_send(c->options.rpc, &p->request, node_id, RPC_REQUEST_PREPARE_LEVEL,
+    int rc = rpc_request_send(cluster_options(c)->rpc, &p->request, node_id, RPC_REQUEST_PREPARE_LEVEL,
                               &(struct rpc_body){.header = &request.base}, ATTEMPT_TIMEOUT_MS,
                               on_prepare_response);
     if (rc != 0) {
@@ -202,13 +195,13 @@ static void poll_participants(struct env_timer *timer)
 {
     struct upgrade *u = container_of(timer, struct upgrade, timer);
     struct cluster *c = u->cluster;
-    uint64_t now = env_now_ns(c->env);
+    uint64_t now = env_now_ns(cluster_env(c));
     if (now >= u->deadline_ns) {
         fail_unprepared(u);
         return;
     }
     if (!ask_all(u)) {
-        env_timer_start(c->env, &u->timer, poll_interval_ns, poll_participants);
+        env_timer_start(cluster_env(c), &u->timer, poll_interval_ns, poll_participants);
         return;
     }
     uint64_t remaining_ms = (u->deadline_ns - now) / NS_PER_MS + 1;
@@ -221,8 +214,8 @@ static void poll_participants(struct env_timer *timer)
 static uint32_t highest_supported(const struct cluster *c)
 {
     uint32_t highest = 0;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        uint32_t max = cluster_node_max_feature_level(c, peers_of(c)->entries[i].id);
         highest = max > highest ? max : highest;
     }
     return highest;
@@ -246,7 +239,7 @@ static void fail_blocked(struct upgrade *u, uint32_t level, bool after_probe)
     }
     id_set_close(&named);
     if (upgrade_is_incomplete(c)) {
-        prepend_rollback_warning(u->op);
+        operation_warn_no_rollback(u->op);
     } else {
         explain(u, "; this attempt changed nothing");
     }
@@ -260,16 +253,16 @@ static void check_nodes(struct env_timer *timer)
     struct upgrade *u = container_of(timer, struct upgrade, timer);
     struct cluster *c = u->cluster;
     struct cluster_op *op = u->op;
-    op->previous_feature_level = metadata_feature_level(c->metadata_log.metadata);
+    op->previous_feature_level = metadata_feature_level(cluster_metadata(c));
     op->feature_level = (uint32_t)min_u64(cluster_available_feature_level(c), u->max_level);
     bool can_rise = op->feature_level > op->previous_feature_level;
     if (!can_rise && highest_supported(c) > op->feature_level) {
         fail_blocked(u, op->feature_level + 1, false);
     } else if (can_rise && !ask_all(u)) {
-        if (env_now_ns(c->env) >= u->probe_deadline_ns) {
+        if (env_now_ns(cluster_env(c)) >= u->probe_deadline_ns) {
             fail_blocked(u, op->feature_level, true);
         } else {
-            env_timer_start(c->env, &u->timer, poll_interval_ns, check_nodes);
+            env_timer_start(cluster_env(c), &u->timer, poll_interval_ns, check_nodes);
         }
     } else if (!can_rise || op->only_check) {
         finish(u, 0);
@@ -281,29 +274,30 @@ static void check_nodes(struct env_timer *timer)
 
 bool upgrade_is_incomplete(const struct cluster *c)
 {
-    return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
+    return cluster_metadata_loaded(c) && prepared_of(c)->wanted > metadata_feature_level(cluster_metadata(c));
 }
 
 static void start_upgrade(struct cluster *c, struct cluster_op *op, uint32_t max_level,
                           void (*cb)(struct cluster_op *op))
 {
-    struct upgrade *u = memory_zalloc(sizeof *u + c->peer_count * sizeof u->participants[0]);
-    u->participant_count = c->peer_count;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        u->participants[i] = (struct participant){.upgrade = u, .node_id = c->peers[i].id};
+    struct upgrade *u = memory_zalloc(sizeof *u + cluster_peer_count(c) * sizeof u->participants[0]);
+    u->participant_count = cluster_peer_count(c);
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        u->participants[i] = (struct participant){.upgrade = u, .node_id = peers_of(c)->entries[i].id};
     }
-    cluster_op_begin(op, c->env, cb);
+    cluster_op_begin(op, cluster_env(c), cb);
     u->cluster = c;
     u->op = op;
     u->max_level = max_level;
     uint64_t timeout_ns = (op->timeout_ms != 0 ? op->timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
     uint64_t probe_ns = ATTEMPT_TIMEOUT_MS * NS_PER_MS;
-    u->deadline_ns = env_now_ns(c->env) + timeout_ns;
+    u->deadline_ns = env_now_ns(cluster_env(c)) + timeout_ns;
     /* The probe leaves at least half of the time for the steps that cannot be undone. */
-    u->probe_deadline_ns = env_now_ns(c->env) + (probe_ns < timeout_ns / 2 ? probe_ns : timeout_ns / 2);
+    u->probe_deadline_ns =
+        env_now_ns(cluster_env(c)) + (probe_ns < timeout_ns / 2 ? probe_ns : timeout_ns / 2);
     begin_round(u, FEATURE_LEVEL_MIN);
-    list_push(&c->upgrades, &u->node);
-    env_timer_start(c->env, &u->timer, 0, check_nodes);
+    list_push(&upgrades_of(c)->running, &u->node);
+    env_timer_start(cluster_env(c), &u->timer, 0, check_nodes);
     async_submitted(&op->async);
 }
 
@@ -315,29 +309,29 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, void (*cb)(struct
 static void on_automatic_upgrade_done(struct cluster_op *op)
 {
     struct cluster *c = op->data;
-    c->controller.is_upgrading = false;
+    upgrades_of(c)->is_automatic = false;
     free(op);
     cluster_wake(c);
 }
 
 void cluster_upgrade_automatically(struct cluster *c, uint32_t level)
 {
-    if (c->phase != CLUSTER_RUNNING || !c->metadata_log.is_ready || c->controller.is_upgrading ||
-        level <= metadata_feature_level(c->metadata_log.metadata) ||
+    if (cluster_phase(c) != CLUSTER_RUNNING || !cluster_metadata_log(c)->is_ready ||
+        upgrades_of(c)->is_automatic || level <= metadata_feature_level(cluster_metadata(c)) ||
         level > cluster_available_feature_level(c)) {
         return;
     }
     struct cluster_op *op = memory_zalloc(sizeof *op);
     op->data = c;
     op->timeout_ms = automatic_timeout_ms;
-    c->controller.is_upgrading = true;
+    upgrades_of(c)->is_automatic = true;
     start_upgrade(c, op, level, on_automatic_upgrade_done);
 }
 
 void upgrades_close(struct cluster *c)
 {
-    while (!list_empty(&c->upgrades)) {
-        struct upgrade *u = LIST_ITEM(list_first(&c->upgrades), struct upgrade, node);
+    while (!list_empty(&upgrades_of(c)->running)) {
+        struct upgrade *u = LIST_ITEM(list_first(&upgrades_of(c)->running), struct upgrade, node);
         explain(u, "%s", error_text(ERR_SHUTTING_DOWN));
         finish(u, ERR_SHUTTING_DOWN);
     }

@@ -13,11 +13,13 @@
 #define CLUSTER_UPGRADE_H
 
 #include "node/base/list.h"
-#include "node/cluster/cluster.h"
+#include "node/cluster/common/parts.h"
+#include "node/cluster/common/view.h"
 #include "node/storage/directory/data_dir.h"
 
 /* The level that this node has prepared for, or is preparing for. */
 struct prepared_level {
+    struct cluster *cluster;
     /* The level being prepared. Peers that do not support it are rejected immediately, even before the level
      * is written to the data directory. */
     uint32_t wanted;
@@ -27,6 +29,11 @@ struct prepared_level {
     struct env_timer backoff; /* Delays the next write after a failed one. */
     bool is_backing_off;
 };
+
+static inline struct prepared_level *prepared_of(const struct cluster *c)
+{
+    return cluster_parts(c)->prepared;
+}
 
 /* ---- prepared_level.c ---- */
 
@@ -42,13 +49,20 @@ int prepared_level_raise(struct cluster *c, uint32_t level);
 
 /* ---- upgrade.c ---- */
 
+struct upgrades {
+    struct list running; /* The upgrades that this node coordinates. */
+    bool is_automatic;   /* cluster_upgrade_automatically has started one, which is in flight. */
+};
+
+static inline struct upgrades *upgrades_of(const struct cluster *c)
+{
+    return cluster_parts(c)->upgrades;
+}
+
 /* Handles RPC_REQUEST_PREPARE_LEVEL. `data` is the cluster. */
 void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_received *received);
 /* Returns true if this node has begun to prepare for a level that the cluster has not reached. */
 bool upgrade_is_incomplete(const struct cluster *c);
-/* Rewrites the error of an upgrade that failed after nodes were asked to prepare. The status becomes
- * ERR_TIMED_OUT, which tells a client that the request may have had an effect. */
-void upgrade_report_incomplete(struct cluster_op *op);
 /* Fails the upgrades that are in their first phase. */
 void upgrades_close(struct cluster *c);
 

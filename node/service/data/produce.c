@@ -1,6 +1,7 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
 #include "node/service/data/produce.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/controller/producer_ids.h"
 #include "node/config/config.h"
 #include "node/env/decode_pool.h"
 #include "node/partition/partition.h"

@@ -7,6 +7,7 @@
  * new epoch. The proof holds only until the producer can expire; see may_be_stored_twice. */
 #include "node/service/queue_router/appender.h"
 
+#include "node/cluster/controller/producer_ids.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producers/own_id.h"
@@ -56,8 +57,8 @@ struct outgoing_batch {
     bool is_for_all_queues;
     bool may_block;
     bool is_window_implied; /* As in struct append_target, for all of its records. */
-    bool is_closed; /* No message may be added. */
-    bool was_sent;  /* Its present records have been sent before. */
+    bool is_closed;         /* No message may be added. */
+    bool was_sent;          /* Its present records have been sent before. */
     bool was_repeated;
 };
 
@@ -79,7 +80,7 @@ struct appender {
     struct cluster_op allocation;
     bool is_allocating;
     bool is_log_deleted; /* The appender ends with the next result or sweep. */
-    bool is_closed; /* The appender only waits for `allocation`. */
+    bool is_closed;      /* The appender only waits for `allocation`. */
 };
 
 static void on_send(struct env_task *task);

@@ -2,7 +2,8 @@
 #include "tests/sim/backup/new_site.h"
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/restore.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -1,9 +1,11 @@
 /* Generates changes of users, ACLs and quotas, and checks their outcomes; see access_changes.h. */
-#include "node/cluster/internal.h"
+#include "tests/sim/checkers/access_changes.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/access/access_records.h"
+#include "node/cluster/peers/peers.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/checkers/access_changes.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

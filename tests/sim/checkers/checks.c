@@ -2,7 +2,7 @@
 #include "tests/sim/checkers/checks.h"
 #include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_holes.h"

@@ -1,9 +1,10 @@
 /* Compares the cluster metadata of all nodes. */
-#include "node/cluster/internal.h"
+#include "tests/sim/checkers/metadata_checks.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
 #include "node/service/addresses.h"
 #include "proto/crc32c.h"
-#include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>

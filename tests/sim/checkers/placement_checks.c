@@ -1,8 +1,10 @@
 /* Compares the nodes and their replicas with the cluster metadata; see placement_checks.h. */
-#include "node/cluster/internal.h"
+#include "tests/sim/checkers/placement_checks.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/configuration_probe.h"
-#include "tests/sim/checkers/placement_checks.h"
 #include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>

@@ -2,8 +2,12 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/clock/timekeeper.h"
 #include "node/cluster/clock/timestamps.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/routing/lease_state.h"
 #include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -30,7 +34,7 @@ static void add_drift(struct time_checks *c)
 static void note_doubt(struct time_checks *c, const struct sim_node *n)
 {
     const struct cluster *cluster = n->node->cluster;
-    const struct node_set *voters = &cluster->tracking.voters;
+    const struct node_set *voters = &peers_of(cluster)->voters;
     unsigned right = 0;
     for (unsigned i = 0; i < voters->count; i++) {
         const struct sim_node *v = cluster_node(c->cluster, voters->ids[i]);
@@ -61,7 +65,7 @@ static void note_start(struct time_checks *c, const struct sim_node *n, int64_t 
 {
     int64_t run_ms = (int64_t)(c->checked_ns / NS_PER_MS), late_ms = 0;
     unsigned right = 0;
-    const struct node_set *voters = &n->node->cluster->tracking.voters;
+    const struct node_set *voters = &peers_of(n->node->cluster)->voters;
     for (unsigned i = 0; i < voters->count; i++) {
         const struct sim_node *voter = cluster_node(c->cluster, voters->ids[i]);
         late_ms = max_i64(late_ms, -voter->clock_error_ms);
@@ -128,7 +132,7 @@ void time_checks_step(struct time_checks *c)
             continue;
         if (n == n->first_core)
             note_doubt(c, n);
-        if (cluster_metadata_loaded(cluster) || cluster->lease.until_ms != 0)
+        if (cluster_metadata_loaded(cluster) || routing_lease_of(cluster)->until_ms != 0)
             history_fail(c->history, "node %u serves clients before it knows the time", n->id);
     }
 }

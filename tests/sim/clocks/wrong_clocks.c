@@ -1,6 +1,8 @@
 #include "tests/sim/clocks/wrong_clocks.h"
 #include "node/app/node_internal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
 
 int64_t wrong_clocks_draw_error_ms(struct sim *sim)
 {
@@ -23,7 +25,7 @@ void wrong_clocks_inject(struct sim_cluster *c)
 
 static bool has_right_majority(const struct sim_node *n)
 {
-    const struct node_set *voters = &n->node->cluster->tracking.voters;
+    const struct node_set *voters = &peers_of(n->node->cluster)->voters;
     unsigned right = 0;
     for (unsigned i = 0; i < voters->count; i++)
         right += n->cluster->nodes[host_of_node(voters->ids[i]) - 1].clock_error_ms == 0;

@@ -1,7 +1,10 @@
 /* Destroys a majority of the disks or machines, performs the recovery, and checks the surviving logs. */
 #include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/readiness.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/partition/internal.h"
 #include "node/partition/skips.h"
@@ -42,8 +45,8 @@ struct disaster {
     bool is_outdated[CLUSTER_MAX_HOSTS]; /* The node has announced a later generation than its backup has. */
     bool has_witness;                    /* A survivor has kept running. */
     bool is_remembered[CLUSTER_MAX_HOSTS]; /* A survivor rejects the backup also after a restart. */
-    struct cluster_op op;                /* The operator's `cluster recover`. */
-    struct error error;                  /* Its last result. */
+    struct cluster_op op;                  /* The operator's `cluster recover`. */
+    struct error error;                    /* Its last result. */
     struct recovery_report report;
     bool has_result;
     struct kept_log *logs;
@@ -270,7 +273,7 @@ static void find_outdated_backups(struct disaster *d)
         if (!d->is_lost[i] || !cluster_node_is_up(n))
             continue;
         struct generation copied = stored_generation(d->nemesis->scenario.backups[i]);
-        d->is_outdated[i] = generation_precedes(copied, n->node->cluster->tracking.generation);
+        d->is_outdated[i] = generation_precedes(copied, peers_of(n->node->cluster)->generation);
         d->is_remembered[i] = is_remembered(d, n->id, copied);
     }
 }

@@ -1,6 +1,8 @@
 /* Changes the versions of the hosts, and raises the feature level; see rolling_upgrade.h. */
 #include "tests/sim/faults/rolling_upgrade.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "tests/sim/faults/nemesis_internal.h"

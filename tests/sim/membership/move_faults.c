@@ -1,5 +1,7 @@
 /* Targeted faults for changes of members: a power loss at a chosen step, and a node with stale metadata. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/replicas/reconciler.h"
 #include "node/storage/log/log_internal.h"
 #include "tests/sim/checkers/configuration_probe.h"
 #include "tests/sim/membership/operator_internal.h"
@@ -106,7 +108,7 @@ static void interrupt_change(struct cluster_operator *o, const struct change_sea
 static void interrupt_erasure(struct cluster_operator *o)
 {
     struct sim_node *n = cluster_draw_core(&o->cluster->nodes[operator_draw(o, o->cluster->count)]);
-    if (cluster_node_is_up(n) && n->node->cluster->reconciler.stopping > 0)
+    if (cluster_node_is_up(n) && reconciler_of(n->node->cluster)->stopping > 0)
         crash(o, n, "move_erasures_crashed");
 }
 

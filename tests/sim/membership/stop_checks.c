@@ -1,6 +1,7 @@
 /* Checks the verdicts on stops; see stop_checks.h. */
 #include "tests/sim/membership/stop_checks.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/nodes/stop_check.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -2,7 +2,9 @@
 #include "tests/sim/progress/mistake_trial.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/util/memory.h"
@@ -127,7 +129,7 @@ static void start_former_directory(struct run *r, const struct sim_node *n, stru
 
 static uint64_t directory_id_of(const struct sim_node *n)
 {
-    return cluster_node_is_up(n) ? n->node->cluster->tracking.generation.directory_id : 0;
+    return cluster_node_is_up(n) ? peers_of(n->node->cluster)->generation.directory_id : 0;
 }
 
 /* Only a repair gives a directory a new id. */

@@ -2,7 +2,8 @@
 #ifndef SIM_QUEUES_SESSIONS_H
 #define SIM_QUEUES_SESSIONS_H
 
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/security/accounts.h"
 

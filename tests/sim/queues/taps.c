@@ -1,7 +1,9 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue runtime. */
 #include "tests/sim/queues/taps.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/controller/controller.h"
 #include "node/cluster/controller/replica_counts.h"
-#include "node/cluster/internal.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/env/thresholds.h"
 #include "node/queue/engine_probe.h"
@@ -503,8 +505,8 @@ static void check_changes(struct runtime_tap *h)
             VERIFIER_FAIL(h->verifier, "node %u has missed the deletion of a queue", h->node->id);
     struct recount r = {.node_id = c->self.id};
     metadata_each_stored_topic(m, recount_topic, &r);
-    replica_counts_update(c->replica_counts, m);
-    if (replica_counts_of_node(c->replica_counts, r.node_id).replicas != r.replicas)
+    replica_counts_update(controller_state_of(c)->replica_counts, m);
+    if (replica_counts_of_node(controller_state_of(c)->replica_counts, r.node_id).replicas != r.replicas)
         VERIFIER_FAIL(h->verifier, "node %u miscounts its %zu replicas", r.node_id, r.replicas);
 }
 

@@ -1,13 +1,14 @@
 /* A *trial* is the life of one queue under one rule, and one trial of each rule runs at a time. Its clients
  * call the service of random nodes, as a frontend does. A message's body is its number in one byte. */
+#include "tests/sim/removals/removal_workload.h"
 #include "node/service/admin/admin.h"
 #include "node/service/queues/consume/leases.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/transactions/queue_transaction.h"
+#include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/removals/removal_history.h"
-#include "tests/sim/removals/removal_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -2,9 +2,12 @@
 #include "node/app/join.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
@@ -330,7 +333,7 @@ static struct host *twin_of_3(struct world *w, unsigned i)
 
 static int expulsion_of(const struct host *h)
 {
-    return h->node->cluster != NULL ? h->node->cluster->tracking.expulsion : 0;
+    return h->node->cluster != NULL ? peers_of(h->node->cluster)->expulsion : 0;
 }
 
 static void test_empty_founder_at_a_new_address_needs_replaces(void **state)
@@ -342,7 +345,7 @@ static void test_empty_founder_at_a_new_address_needs_replaces(void **state)
     run_for(w, 5 * NS_PER_S);
     assert_int_equal(start(h), 0);
     RUN_UNTIL(w, expulsion_of(h) != 0);
-    assert_non_null(strstr(h->node->cluster->tracking.expulsion_reason, "add --replaces 3"));
+    assert_non_null(strstr(peers_of(h->node->cluster)->expulsion_reason, "add --replaces 3"));
     assert_int_equal(metadata_version(metadata_of(w, 4)), 0);
 
     crash(h);
@@ -478,7 +481,7 @@ static void test_refilled_node_keeps_its_id_only_while_it_runs(void **state)
     struct host *former = twin_of_3(w, 4);
     assert_int_equal(start(former), 0);
     RUN_UNTIL(w, expulsion_of(former) != 0);
-    assert_non_null(strstr(former->node->cluster->tracking.expulsion_reason, "another data directory"));
+    assert_non_null(strstr(peers_of(former->node->cluster)->expulsion_reason, "another data directory"));
     assert_int_equal(expulsion_of(&w->hosts[3]), 0);
 
     crash(former);
@@ -649,8 +652,8 @@ static void test_node_must_support_the_level_that_an_upgrade_prepares(void **sta
 {
     struct world *w = *state;
     struct cluster *controller = w->hosts[cluster_controller(w->hosts[1].node->cluster)].node->cluster;
-    controller->prepared.wanted = FEATURE_LEVEL_MAX + 1;
-    controller->prepared.is_backing_off = true; /* Keeps the level, which no binary has, off the disk. */
+    prepared_of(controller)->wanted = FEATURE_LEVEL_MAX + 1;
+    prepared_of(controller)->is_backing_off = true; /* Keeps the level, which no binary has, off the disk. */
     assert_rejected(w, joiner(w, 4, 1), ERR_UNSUPPORTED_VERSION, "install the version");
 }
 

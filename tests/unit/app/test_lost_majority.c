@@ -2,7 +2,9 @@
  * reports the problem until an operator runs a repair command (decision 28). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/readiness.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/linux/production.h"

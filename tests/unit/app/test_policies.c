@@ -2,9 +2,11 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/app/node_internal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/operations/queue_batches.h"
 #include "node/env/limit_usage.h"
 #include "proto/amqp/json.h"
 #include "proto/queue/dependencies.h"
@@ -617,7 +619,7 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
 
     /* The refresh begins with the exchanges, and pauses after the slices of the commands. */
     tables_vhost(&metadata()->queues, "/")->next_object = 0;
-    env_timer_start(nodes.env, &nodes.nodes[0]->cluster->queues.refresh_timer, 3000 * NS_PER_MS,
+    env_timer_start(nodes.env, &batches_of(nodes.nodes[0]->cluster)->refresh_timer, 3000 * NS_PER_MS,
                     on_pause_over);
     for (int i = 0; i < 2; i++)
         api_call_start(monitoring_of(admin.service), operation_by_id("deletePolicy"), &admin,

@@ -1,6 +1,7 @@
 /* Tests the recovery from machines that are lost for good (decision 81). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/partition/partition.h"

@@ -3,10 +3,14 @@
  * nodes can also run as the current one. */
 #include "node/app/node_internal.h"
 #include "node/base/features.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/upgrade/upgrade.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
+#include "proto/util/units.h"
 #include "tests/next/next.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -254,7 +258,7 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     restart_with_max_level(cluster, OLD, NEXT);
     op.timeout_ms = 5000;
     cluster_upgrade(cluster_of(cluster, 0), &op, on_done);
-    while (!done && cluster_of(cluster, 0)->prepared.wanted < NEXT)
+    while (!done && prepared_of(cluster_of(cluster, 0))->wanted < NEXT)
         sim_run_for(cluster->sim, NS_PER_MS / 10);
     sim_host_freeze(cluster->hosts[OLD]);
     AWAIT(cluster, done);
@@ -285,7 +289,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     restart_with_max_level(cluster, OLD, NEXT);
     op.timeout_ms = 5000;
     cluster_upgrade(cluster_of(cluster, 0), &op, on_done);
-    while (!list_empty(&cluster_of(cluster, 0)->upgrades))
+    while (!list_empty(&upgrades_of(cluster_of(cluster, 0))->running))
         sim_run_for(cluster->sim, NS_PER_MS / 100);
     sim_host_freeze(cluster->hosts[1]);
     sim_host_freeze(cluster->hosts[2]);

@@ -1,6 +1,8 @@
 /* Tests that a change of users, ACLs or quotas waits for the other nodes, and names those that are late. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/access/access_records.h"
+#include "node/cluster/routing/lease_state.h"
 #include "tests/unit/cluster/fixture.h"
 #include <string.h>
 

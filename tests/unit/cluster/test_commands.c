@@ -2,6 +2,7 @@
  * the protobuf descriptors. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/operations/pending.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,9 @@
 /* Tests the leadership policy: returning to preferred leaders, draining, and transfers before a planned
  * stop. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/nodes/stop_check.h"
+#include "node/cluster/readiness.h"
 #include "proto/error.h"
 #include "tests/unit/cluster/fixture.h"
 

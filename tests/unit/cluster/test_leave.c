@@ -1,5 +1,6 @@
 /* Tests the controller's part of removing nodes. No replica moves here unless a test reports it. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/nodes/leave.h"
 #include "proto/error.h"
 #include "tests/unit/cluster/fixture.h"

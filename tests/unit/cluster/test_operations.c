@@ -1,6 +1,7 @@
 /* Tests node registration and the administrative operations, sent through any node. */
 #include "tests/unit/cluster/fixture.h"
 
+#include "node/cluster/controller/producer_ids.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -3,10 +3,12 @@
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/cluster/balancer/driver.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/cluster/nodes/leave.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <string.h>
 
 #define NODES_OF(...)                                                                                        \

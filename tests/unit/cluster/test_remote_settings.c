@@ -2,7 +2,8 @@
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/cluster/archive_changes.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <string.h>

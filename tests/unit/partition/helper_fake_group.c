@@ -2,6 +2,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
 #include "node/cluster/metadata/loss.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/replicas/leadership.h"
 #include "node/consensus/image.h"
 #include "node/consensus/recovery/full_follower.h"

@@ -1,10 +1,12 @@
 /* Tests the limit on the total size of the metadata, on a simulated node with a reduced capacity. */
 #include "node/app/node_internal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/operations/schema_changes.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/error.h"
 #include "proto/label.h"
+#include "proto/util/units.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/access_node.h"
 #include <stdio.h>

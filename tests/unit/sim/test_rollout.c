@@ -1,6 +1,7 @@
 /* Tests a rollout on complete nodes under traffic: the check whether a node may stop, and the delay before
  * its leaderships return. Each property also has a test that its sabotage violates it. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "tests/sim/clients/producer.h"
 #include "tests/sim/membership/stop_checks.h"
 #include "tests/unit/sim/cluster_fixture.h"

@@ -1,5 +1,6 @@
 /* Tests where the leaderships of a simulated cluster go when disks become slow, hang and recover. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/queue_changes.h"
 #include "tests/sim/clients/producer.h"
 #include "tests/sim/env/env_sim.h"

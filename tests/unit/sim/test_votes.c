@@ -1,5 +1,6 @@
 /* Tests the vote checker: it must detect the loss of a counted vote, and accept a vote that is kept. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/consensus/consensus.h"
 #include "node/env/sabotage.h"
 #include "tests/sim/env/env_sim.h"

@@ -6,8 +6,10 @@
 #include "node/app/join.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>

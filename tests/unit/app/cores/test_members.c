@@ -2,6 +2,9 @@
 #include "node/app/repair_command.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/stop_check.h"
+#include "node/cluster/peers/peers.h"
+#include "node/cluster/peers/slow_disk.h"
+#include "node/cluster/replicas/reconciler.h"
 #include "node/config/cores.h"
 #include "node/monitor/node_health.h"
 #include "node/service/metadata_view.h"
@@ -20,7 +23,7 @@ static void test_cores_are_raised_lowered_and_raised_again(void **state)
     for (const uint32_t *cores = (const uint32_t[]){3, 1, 2, 0}; *cores != 0; cores++) {
         restart(&w->at[2], *cores);
         RUN_UNTIL(w, is_settled(w) &&
-                         (*cores == 1 || cluster_of(w, 2, *cores - 1)->reconciler.replicas != NULL));
+                         (*cores == 1 || reconciler_of(cluster_of(w, 2, *cores - 1))->replicas != NULL));
     }
 }
 
@@ -145,7 +148,7 @@ static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(voi
     RUN_UNTIL(w, is_settled(w));
     struct cluster *c = cluster_of(w, 1, 0);
     assert_non_null(metadata_topic(cluster_metadata(c), "orders"));
-    RUN_UNTIL(w, count_led(c, 1) + count_led(c, 2) + count_led(c, 3) == 9 && c->tracking.voters.count == 3);
+    RUN_UNTIL(w, count_led(c, 1) + count_led(c, 2) + count_led(c, 3) == 9 && peers_of(c)->voters.count == 3);
 }
 
 static void test_host_moves_to_another_address(void **state)

@@ -1,5 +1,7 @@
 #include "tests/unit/app/holes/fixture.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/storage/format.h"

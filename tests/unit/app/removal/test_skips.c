@@ -1,7 +1,10 @@
 /* Tests the offsets that a log skips after a loss of records: readers pass them, and nothing counts them. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/loss.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/coordinator/kafka_format.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/storage/log/log_cleaning.h"

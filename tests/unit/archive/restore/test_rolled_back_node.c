@@ -1,7 +1,9 @@
 /* Tests one node that starts from a snapshot of its disk, while the others keep theirs (decision 28). */
 #include "node/app/repair_command.h"
 #include "node/archive/backup/internal.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "tests/unit/archive/restore/fixture.h"
 
@@ -67,7 +69,7 @@ static void repair_victim(void)
 static void expect_rejection_after_restart(bool is_planned, uint64_t pause_ms)
 {
     take_snapshot();
-    const struct generation copied = primary.nodes[VICTIM]->cluster->tracking.generation;
+    const struct generation copied = peers_of(primary.nodes[VICTIM]->cluster)->generation;
     for (unsigned i = 0; !generation_precedes(copied, rpc_peer_generation(primary.nodes[0]->rpc, VICTIM + 1));
          i++) {
         assert_true(i < 2 * GENERATION_MS / INTERVAL_MS);
@@ -87,7 +89,7 @@ static void expect_rejection_after_restart(bool is_planned, uint64_t pause_ms)
     for (unsigned i = 0; i < primary.count; i++)
         start_again(&primary, i);
     run_ms(&primary, SETTLE_MS);
-    assert_int_equal(primary.nodes[VICTIM]->cluster->tracking.expulsion, ERR_NODE_MISMATCH);
+    assert_int_equal(peers_of(primary.nodes[VICTIM]->cluster)->expulsion, ERR_NODE_MISMATCH);
 
     local_nodes_kill_node(&primary, VICTIM);
     repair_victim();

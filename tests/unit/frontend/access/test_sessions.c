@@ -1,7 +1,7 @@
 /* Tests the console's session cookie on simulated nodes, by calling the handler of the HTTP port. */
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/common/context.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"

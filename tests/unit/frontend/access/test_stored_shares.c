@@ -1,5 +1,6 @@
 /* Tests that no user can fill a replicated table. */
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/service/admin/admin.h"
 #include "node/session/creators.h"
 #include "tests/unit/frontend/access/share_fixture.h"

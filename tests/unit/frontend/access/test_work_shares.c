@@ -1,6 +1,7 @@
 /* Tests the shares of queues and of work in flight, and that a reader cannot fill a storage quota. */
 #include "node/base/id_map.h"
-#include "node/cluster/internal.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/common/context.h"
 #include "node/frontend/common/connection.h"
 #include "node/partition/internal.h"
 #include "node/security/user_tag.h"
