@@ -6,7 +6,7 @@
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/moves/move_rates.h"
 #include "node/config/memory_budget.h"
-#include "node/consensus/leader/learner_rate.h"
+#include "node/consensus/leader_learner_rate.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/runtime.h"

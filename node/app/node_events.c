@@ -3,7 +3,7 @@
 #include "node/app/adoption.h"
 #include "node/app/module.h"
 #include "node/app/node_internal.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/assembly/assembly.h"

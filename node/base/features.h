@@ -12,7 +12,7 @@ enum feature_kind {
     FEATURE_METADATA,      /* A command or field of metadata.proto. metadata_log_propose checks it. */
     FEATURE_PEER_FRAME,    /* An enum frame_type. peer_send checks it. */
     FEATURE_PEER_REQUEST,  /* An enum rpc_request_type. rpc_request_send checks it. */
-    FEATURE_CONTROL_ENTRY, /* An enum batch_control_type. consensus/leader/proposals.c checks it. */
+    FEATURE_CONTROL_ENTRY, /* An enum batch_control_type. consensus/leader_proposals.c checks it. */
     FEATURE_STATE_ENTRY,   /* An enum batch_state_kind. raft_group_propose_state checks it. */
 };
 

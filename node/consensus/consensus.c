@@ -1,9 +1,9 @@
 /* Creation, shutdown, metrics and the tick timer of the consensus layer. */
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/libraft/entry_memory.h"
+#include "node/consensus/libraft_entry_memory.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/storage/journal/journal_reports.h"

@@ -1,6 +1,6 @@
 /* The consensus layer replicates partitions with Raft. Each replica is one libraft instance on top of our own
  * raft_io, protected by the guards that work around the safety and liveness defects of libraft 0.15
- * (libraft/guards.c). See Ongaro's thesis, "Consensus: Bridging Theory and Practice", chapters 3, 4 and 9.
+ * (libraft_guards.c). See Ongaro's thesis, "Consensus: Bridging Theory and Practice", chapters 3, 4 and 9.
  *
  * `struct consensus` owns the state that the Raft groups of a node share: the tick schedule, node heartbeats,
  * the groups that wait for the journal, early elections, the catch-up queue, and the table of all leaders in
@@ -27,7 +27,7 @@ struct consensus;
 struct raft_group;
 struct throttle;
 
-/* One bit per guard; libraft/guards.c describes them. The simulator disables one guard at a time to prove
+/* One bit per guard; libraft_guards.c describes them. The simulator disables one guard at a time to prove
  * that it detects the defect that the guard prevents. */
 enum consensus_guard {
     GUARD_ACK_CAP = 1 << 0,          /* G1: acknowledges only entries that match the leader's. */
@@ -105,7 +105,7 @@ bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id);
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term);
-/* Returns true if the group's leader reports the node's replica as a voter that is caught up (in_sync.c);
+/* Returns true if the group's leader reports the node's replica as a voter that is caught up (leader_in_sync.c);
  * false for all nodes while no leader is known. Works on every node, with or without a replica of the group.
  */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);

@@ -8,11 +8,11 @@
 #include "node/base/log_limit.h"
 #include "node/base/node_set.h"
 #include "node/consensus/consensus.h"
-#include "node/consensus/election/election.h"
-#include "node/consensus/election/raft_clock.h"
-#include "node/consensus/leader/append_window.h"
-#include "node/consensus/leader/learner_rate.h"
-#include "node/consensus/quiescence/presence.h"
+#include "node/consensus/election.h"
+#include "node/consensus/peers/raft_clock.h"
+#include "node/consensus/append_window.h"
+#include "node/consensus/leader_learner_rate.h"
+#include "node/consensus/peers/presence.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
@@ -44,14 +44,14 @@ struct consensus {
     struct list groups;
     struct id_map groups_by_id;
     struct id_map
-        truncations;      /* Has the replicas whose next opening truncates their logs (recovery/patch.h). */
-    struct id_map lacking_space; /* Has those that free their files first (recovery/deleted_range.h). */
-    uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
+        truncations;      /* Has the replicas whose next opening truncates their logs (recovery_patch.h). */
+    struct id_map lacking_space; /* Has those that free their files first (recovery_deleted_range.h). */
+    uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft_entry_memory.h). */
     uint64_t swept_ms;    /* Raft clock time of the last sweep for expired entries. */
     bool needs_sweep;     /* Some Raft group may hold enough of them. */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;
-    uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft/quorum.c). */
+    uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft_quorum.c). */
     uint32_t disk_latency_us; /* This field and the next are set by consensus_set_disk_latency. */
     bool disk_is_slow;
     uint64_t loading_groups; /* As in struct rpc_node_status. */
@@ -78,7 +78,7 @@ struct consensus {
     uint64_t announced_all_ms; /* Time at which this node last repeated its announcements. */
     struct env_task close_task;
 
-    struct list pulls;             /* The requests in flight (recovery/pull.h). */
+    struct list pulls;             /* The requests in flight (peers/pull.h). */
     uint64_t snapshot_fetch_bytes; /* Total size of the snapshots that are being fetched. */
     /* Catch-ups that wait to fetch their next chunk. Partitions with the fewest spare in-sync replicas come
      * first. */

@@ -1,6 +1,6 @@
 /* Passes the RPC layer's messages and peer events to the affected Raft groups. */
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/libraft/prefetch.h"
+#include "node/consensus/libraft_prefetch.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/wire/compact.h"
 #include <stdio.h>

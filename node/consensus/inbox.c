@@ -1,6 +1,6 @@
 /* Runs received messages through the guards, and queues the ones that must be delayed. */
 #include "node/consensus/inbox.h"
-#include "node/consensus/libraft/guards.h"
+#include "node/consensus/libraft_guards.h"
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 

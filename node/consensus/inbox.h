@@ -1,5 +1,5 @@
 /* The path of an admitted message to libraft, or to the module that handles its type. The recovery modules
- * and the guards (libraft/guards.h) may drop, shorten or delay it on the way.
+ * and the guards (libraft_guards.h) may drop, shorten or delay it on the way.
  *
  * Invariants: once a message is in `held`, all later Raft messages queue behind it, so their order is kept.
  * `held` has a fixed limit. Both queues are empty while the replica is stopped. */
@@ -15,7 +15,7 @@ struct raft_inbox {
     unsigned held_count;
     /* Responses that wait until a new leader has stored its barrier (guard G2). */
     struct list held_results;
-    struct bytes blocked_state; /* See recovery/full_follower.h. */
+    struct bytes blocked_state; /* See full_follower.h. */
     uint64_t leader_commit;     /* The commit index that a ready leader last sent. */
     struct streak term_jumps;   /* Messages whose term was too far ahead (admission.c). */
 };

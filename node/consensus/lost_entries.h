@@ -1,4 +1,4 @@
-/* Entries of which no replica has an intact copy. The Raft group finds them (recovery/patch.h), and its owner
+/* Entries of which no replica has an intact copy. The Raft group finds them (recovery_patch.h), and its owner
  * decides through raft_group_callbacks.gives_up whether they are given up. Until then, they stay a hole in
  * the log (storage/log/log_holes.h). */
 #ifndef CONSENSUS_LOST_ENTRIES_H

@@ -1,10 +1,10 @@
 /* A replica's view of the members of its Raft group (docs/internals/membership.md). It follows the newest
- * configuration in the log, committed or not (thesis 4.1). leader/change.h changes that configuration.
+ * configuration in the log, committed or not (thesis 4.1). leader_change.h changes that configuration.
  *
  * Invariants:
  * - The list changes only in raft_group_advance and when libraft starts, so it may lag inside a libraft
  *   callback.
- * - The followers (leader/followers.h) match the list.
+ * - The followers (followers.h) match the list.
  * - A configuration entry is recorded in the journal before it is written to the log.
  * - A replica that is being filled passes through the configurations of the past, and must not act on them.
  */

@@ -1,6 +1,6 @@
 /* Encodes and sends a Raft group's messages, or queues them until the journal is durable. */
 #include "node/consensus/outbox.h"
-#include "node/consensus/libraft/guards.h"
+#include "node/consensus/libraft_guards.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/wire/compact.h"
 #include <stdlib.h>

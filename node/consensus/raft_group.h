@@ -152,7 +152,7 @@ struct log *raft_group_log(const struct raft_group *g);
 uint64_t raft_group_id(const struct raft_group *g);
 enum raft_group_role raft_group_role(const struct raft_group *g);
 bool raft_group_is_ready_leader(const struct raft_group *g);
-/* Returns true while the replica is idle and relies on node heartbeats (quiescence/quiescence.h). */
+/* Returns true while the replica is idle and relies on node heartbeats (quiescence.h). */
 bool raft_group_is_quiescent(const struct raft_group *g);
 uint64_t raft_group_term(const struct raft_group *g);
 uint64_t raft_group_commit_index(const struct raft_group *g);
@@ -323,7 +323,7 @@ enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
  *   ERR_UNSAFE             The ready voters would not be a majority afterwards. */
 int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id);
 
-/* ---- continuing after a majority is lost for good (recovery/takeover.h) ---- */
+/* ---- continuing after a majority is lost for good (recovery_takeover.h) ---- */
 
 /* A takeover's term must exceed that of every surviving replica by this much, and so that of any lost one. */
 enum { RAFT_GROUP_TAKEOVER_TERM_GAP = 4096 };

@@ -1,6 +1,6 @@
 /* Opening a replica: recovers its log, writes the first entry if it is new, and starts libraft. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"
 #include <stdio.h>
 #include <stdlib.h>

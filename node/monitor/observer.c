@@ -3,7 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/limit_gauges.h"

@@ -259,7 +259,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     producer_table_truncate(p->producers, next_offset);
     if (p->start_offset > next_offset)
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset
-         * (consensus/recovery/only_replica.c). */
+         * (consensus/recovery_only_replica.c). */
         p->start_offset = next_offset;
     compaction_truncate(&p->cleaner.state, next_offset);
     cleaner_replica_abort(&p->cleaner);

@@ -19,7 +19,7 @@
 #include "proto/util/units.h"
 
 #include "node/cluster/role/role.h"
-#include "node/consensus/recovery/full_follower.h"
+#include "node/consensus/full_follower.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"

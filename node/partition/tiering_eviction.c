@@ -5,7 +5,7 @@
  *
  * A follower with a full disk cannot store the entries up to the command, so it follows the leader's snapshot
  * instead. It then has a gap like a replica that is catching up, and cannot lead before it has closed it. */
-#include "node/consensus/recovery/full_follower.h"
+#include "node/consensus/full_follower.h"
 #include "node/env/sabotage.h"
 #include "node/partition/tiering_work.h"
 #include "proto/schema/storage.pb-c.h"

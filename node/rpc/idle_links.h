@@ -1,4 +1,4 @@
-/* Links that a large cluster rarely uses, and therefore checks less often. consensus/quiescence/presence.h
+/* Links that a large cluster rarely uses, and therefore checks less often. consensus/peers/presence.h
  * decides which ones these are. */
 #ifndef RPC_IDLE_LINKS_H
 #define RPC_IDLE_LINKS_H

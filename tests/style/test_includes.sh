@@ -125,7 +125,7 @@ only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|
     node/api/operations/topics.c node/frontend/{common/connection,sqs/server,nats/jetstream/requests/request}.c node/service/queues/definitions/definition_op.c tests/
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
-only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
+only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft{/,_} tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
     client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/util/yaml_mistakes. client/cli/topics/cmd_consume.c client/cli/pipe/plan.c \

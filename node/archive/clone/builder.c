@@ -343,7 +343,7 @@ static void append_marker(struct part *p, const struct open_transaction *t)
 }
 
 /* A follower that applied the archived entries would get their producers and queues. libraft loads none
- * before a gap (libraft/load.c), so a follower without the snapshot always receives it. */
+ * before a gap (libraft_load.c), so a follower without the snapshot always receives it. */
 static void append_gap(struct part *p)
 {
     uint64_t index = log_last_index(p->log) + 1, term = log_last_term(p->log);

@@ -5,7 +5,7 @@
 #include "node/cluster/balancer/driver.h"
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/consensus/leader/replica_progress.h"
+#include "node/consensus/replica_progress.h"
 #include "node/env/limit_usage.h"
 #include "proto/arena.h"
 #include "proto/error.h"

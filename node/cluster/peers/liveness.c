@@ -3,7 +3,7 @@
 
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/peers/peers.h"
-#include "node/consensus/election/suspicion.h"
+#include "node/consensus/peers/suspicion.h"
 #include "proto/util/units.h"
 
 unsigned cluster_reached_voters(const struct cluster *c)

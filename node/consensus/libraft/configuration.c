@@ -1,7 +1,7 @@
 /* Encoding and strict decoding of libraft's configurations. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/base/assert.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* The messages that the replicas of a Raft group exchange, and their protobuf encoding
- * (proto/schema/peer.proto). `struct message` is independent of libraft; libraft/send.c and libraft/receive.c
+ * (proto/schema/peer.proto). `struct message` is independent of libraft; libraft_send.c and libraft_receive.c
  * convert it.
  *
  * Ownership: a received message owns its entries or its snapshot until message_clear. An outgoing message
@@ -35,9 +35,9 @@ enum message_type {
     MESSAGE_INSTALL_SNAPSHOT = 5,
     MESSAGE_TIMEOUT_NOW = 6,
     /* The remaining types never reach libraft and never change a replica's term. */
-    MESSAGE_READ_INDEX = 7, /* See leader/read_index.h. */
+    MESSAGE_READ_INDEX = 7, /* See leader_read_index.h. */
     MESSAGE_READ_INDEX_RESULT = 8,
-    MESSAGE_SURVEY = 9, /* See recovery/survey.h. */
+    MESSAGE_SURVEY = 9, /* See recovery_survey.h. */
     MESSAGE_SURVEY_RESULT = 10,
     MESSAGE_SUBSCRIBE_COMMITS = 11, /* See follower_reads.h. */
 };
@@ -78,7 +78,7 @@ struct install_snapshot {
     uint64_t configuration_index;
     struct slice configuration; /* Encoded as in libraft/configuration.h. */
     struct slice data;          /* A packed SnapshotRecord. */
-    uint32_t fetch_size;        /* If not 0, `data` is empty (recovery/large_snapshot.h). */
+    uint32_t fetch_size;        /* If not 0, `data` is empty (recovery_large_snapshot.h). */
 };
 
 struct timeout_now {
@@ -116,10 +116,10 @@ struct message {
     /* Our extensions to Raft's messages. They are zero in all other types. */
     uint64_t commit;      /* AppendEntries: the uncapped commit index of a ready leader, otherwise 0 */
     uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry, or 0 */
-    /* AppendEntries and its result: the RPC session id of a wiped follower (recovery/uninitialized.h). */
+    /* AppendEntries and its result: the RPC session id of a wiped follower (recovery_uninitialized.h). */
     uint64_t incarnation;
     bool founding;       /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
-    bool forced;         /* RequestVote: part of a forced recovery (recovery/survey.h) */
+    bool forced;         /* RequestVote: part of a forced recovery (recovery_survey.h) */
     bool has_more_peers; /* RequestVote: the candidate knows a member besides itself and the recipient */
     bool must_skip;      /* The results of RequestVote and of a survey: the sender's flag (journal.h) */
 };

@@ -1,4 +1,4 @@
-/* The messages of quiescence (quiescence/quiescence.h). Those that go to one peer in one loop iteration share
+/* The messages of quiescence (quiescence.h). Those that go to one peer in one loop iteration share
  * a PEER_QUIESCENCE frame.
  *
  *   u8 type, then varints:

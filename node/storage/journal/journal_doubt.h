@@ -1,5 +1,5 @@
 /* The journal's record of a log whose tail was cut or lost, although the replica may have acknowledged it
- * (consensus/recovery/doubt.h). The replica's terms and votes are intact.
+ * (consensus/recovery_doubt.h). The replica's terms and votes are intact.
  *
  * Clearing the corrupt flag removes the doubt. So does setting it without an end, by journal_put_corrupt or
  * journal_put_wiped, because the cause may then be a loss of votes. */

@@ -1,6 +1,6 @@
 /* Reads libraft's configurations; see configuration_probe.h. */
 #include "tests/sim/checkers/configuration_probe.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "tests/sim/node_slots.h"
 
 static struct probed_configuration summarize(const struct raft_configuration *c, uint64_t index)

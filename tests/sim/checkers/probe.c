@@ -1,6 +1,6 @@
 /* Reads the private state of a Raft group and of libraft for the checkers. */
 #include "tests/sim/checkers/probe.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "proto/crc32c.h"
 #include "tests/sim/node_slots.h"
 

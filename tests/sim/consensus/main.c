@@ -107,7 +107,7 @@ static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
 #define SCENARIO(name) (FAULT_PROFILES + RAFT_SCENARIO_##name)
 
 /* The defects that sabotage runs introduce, each with the kind of run that detects it. A defect either
- * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G15) or violates a rule of
+ * disables a workaround for libraft (a "guard"; libraft_guards.c describes G1 to G15) or violates a rule of
  * the raft_io contract or of changing members. */
 static const struct omission {
     struct broken broken;

@@ -1,6 +1,6 @@
 /* See set_aside_checks.h. */
 #include "tests/sim/corruption/set_aside_checks.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "tests/sim/corruption/stored_log.h"
 #include "tests/sim/env/env_sim_disk.h"
 #include <inttypes.h>

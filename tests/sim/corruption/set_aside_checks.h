@@ -1,4 +1,4 @@
-/* Checks the files that recovery sets aside (node/consensus/recovery/set_aside.h) against the disks. */
+/* Checks the files that recovery sets aside (node/consensus/recovery_set_aside.h) against the disks. */
 #ifndef SIM_CORRUPTION_SET_ASIDE_CHECKS_H
 #define SIM_CORRUPTION_SET_ASIDE_CHECKS_H
 

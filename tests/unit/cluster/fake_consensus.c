@@ -1,8 +1,8 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
-#include "node/consensus/election/suspicion.h"
+#include "node/consensus/peers/suspicion.h"
 #include "node/consensus/image.h"
-#include "node/consensus/leader/replica_progress.h"
+#include "node/consensus/replica_progress.h"
 #include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>

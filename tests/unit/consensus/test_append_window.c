@@ -1,5 +1,5 @@
 /* The rules by which small appends wait for each other, on a simulated clock. */
-#include "node/consensus/leader/append_window.h"
+#include "node/consensus/append_window.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -5,7 +5,7 @@
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/replicas/leadership.h"
 #include "node/consensus/image.h"
-#include "node/consensus/recovery/full_follower.h"
+#include "node/consensus/full_follower.h"
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/cluster/role/role.h"

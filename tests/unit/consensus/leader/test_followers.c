@@ -1,5 +1,5 @@
 /* Tests of building and rebuilding the array of followers. */
-#include "node/consensus/leader/followers.h"
+#include "node/consensus/followers.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

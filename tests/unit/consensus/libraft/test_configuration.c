@@ -1,7 +1,7 @@
 /* Tests of our decoder for libraft's configurations. */
 #include "node/base/prng.h"
 #include "node/consensus/libraft/configuration.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>

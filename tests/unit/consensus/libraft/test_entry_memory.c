@@ -1,6 +1,6 @@
 /* Tests of the limit on the entries that all Raft groups of a node keep in memory, on simulated hosts. */
-#include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_entry_memory.h"
+#include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * which messages each guard passes, which fields it changes, and that it can be disabled. The simulator shows
  * that the defects are real. */
 #include "node/consensus/libraft/configuration.h"
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "node/env/env_ops.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Replicas whose logs are compacted restart, catch up and are repaired. Each entry has one record, so a
  * thinned batch is empty. These tests use simulated disks. */
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "node/storage/log/log_rewrite.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* A replica dies during a catch-up. The fetched entries far exceed its memory budget, and libraft does not
  * know them yet. These tests use simulated disks. */
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "node/storage/log/log_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <inttypes.h>

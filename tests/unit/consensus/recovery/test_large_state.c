@@ -1,6 +1,6 @@
 /* A large snapshot must reach a lagging replica without disturbing the other Raft groups on the link. These
  * tests use simulated disks. */
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* A leader may keep more of the log in memory than a follower, and may resend entries. An AppendEntries can
  * therefore start at an entry that the follower has compacted. The log_start guard (G13) keeps libraft from
  * appending such entries again. These tests use simulated disks. */
-#include "node/consensus/libraft/instance.h"
+#include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* Files that recovery has set aside are deleted once their replica is whole, unless they may be the last
  * copy. These tests use simulated disks, and plant the files, as an earlier version would have left them. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/recovery/set_aside.h"
+#include "node/consensus/recovery_set_aside.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>

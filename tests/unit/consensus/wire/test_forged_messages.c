@@ -1,7 +1,7 @@
 /* Sends forged frames with one invalid field each. The node must reject them, and the Raft group must still
  * be able to elect and commit. These tests run on simulated hosts. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/recovery/catchup.h"
+#include "node/consensus/recovery_catchup.h"
 #include "node/consensus/wire/compact.h"
 #include "node/rpc/internal.h"
 #include "tests/unit/consensus/helper_message.h"

@@ -136,7 +136,7 @@ static void test_clients_leave_a_flapping_host_with_few_closings(void **state)
         assert_string_equal(run_outages(seed, 1, 8, SABOTAGE_NONE), "");
 }
 
-/* Among 18 cores, most do not watch each other (consensus/quiescence/presence.h). */
+/* Among 18 cores, most do not watch each other (consensus/peers/presence.h). */
 static void test_cores_that_do_not_watch_the_host_close_too(void **state)
 {
     (void)state;
