@@ -82,7 +82,7 @@ void admission_receive(struct raft_group *g, struct message *message)
         return;
     }
     message_clear(message);
-    consensus_reject(g->consensus, from, g->name, jumps ? "term is too far ahead" : reason);
+    raft_peers_reject(&g->consensus->peers, from, g->name, jumps ? "term is too far ahead" : reason);
     if (jumps && streak_is_confirmed(g, &g->inbox.term_jumps))
         raise_term(g, from, term);
 }

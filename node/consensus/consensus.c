@@ -12,6 +12,97 @@
 
 enum { ARENA_LIMIT_BYTES = 64 << 20 };
 
+/* ---- the peers ---- */
+
+static void on_presence_changed(struct raft_peers *peers, uint32_t node_id)
+{
+    quiescence_peer_changed(container_of(peers, struct consensus, peers), node_id);
+}
+
+static void on_suspected(struct raft_peers *peers, uint32_t node_id)
+{
+    election_leader_suspected(container_of(peers, struct consensus, peers), node_id);
+}
+
+static void on_leader_changed(struct raft_peers *peers, uint64_t raft_group_id, uint32_t node_id,
+                              uint64_t term)
+{
+    const struct consensus *c = container_of(peers, struct consensus, peers);
+    if (c->options.leader_changed && !c->closing)
+        c->options.leader_changed(c->options.data, raft_group_id, node_id, term);
+}
+
+/* The learners of the metadata log, which are nearly all nodes, have nothing to do with each other. */
+static void list_shared_peers(struct raft_peers *peers)
+{
+    struct consensus *c = container_of(peers, struct consensus, peers);
+    LIST_FOR_EACH (node, &c->groups) {
+        const struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
+        bool only_voters = g->detects_wiped_disk && !raft_group_has_voter(g, c->options.node_id);
+        FOLLOWERS_FOREACH (f, &g->followers)
+            if (f->is_voter || !only_voters)
+                presence_note_shared(peers, f->node_id);
+    }
+}
+
+static void init_peers(struct consensus *c)
+{
+    const struct consensus_options *o = &c->options;
+    const struct raft_peers_options options = {
+        .env = o->env,
+        .logger = o->logger,
+        .rpc = o->rpc,
+        .node_id = o->node_id,
+        .heartbeat_ms = o->heartbeat_ms,
+        .election_timeout_ms = o->election_timeout_ms,
+        .presence_changed = on_presence_changed,
+        .suspected = on_suspected,
+        .leader_changed = on_leader_changed,
+        .list_shared = list_shared_peers,
+    };
+    raft_peers_init(&c->peers, &options);
+}
+
+static void repeat_announcements(struct consensus *c)
+{
+    if (!leaders_begin_repetition(&c->peers))
+        return;
+
+    LIST_FOR_EACH (node, &c->groups) {
+        struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
+        if (raft_group_is_ready_leader(g))
+            in_sync_announce(g);
+    }
+}
+
+uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term)
+{
+    return leaders_get(&c->peers, raft_group_id, term);
+}
+
+bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id)
+{
+    uint32_t leader = consensus_leader_of(c, raft_group_id, NULL);
+    return leader != 0 && (node_id == leader || leaders_lists_in_sync(&c->peers, raft_group_id, node_id));
+}
+
+void consensus_evict_deleted_groups(struct consensus *c,
+                                    bool (*is_deleted)(const void *data, uint64_t raft_group_id),
+                                    const void *data)
+{
+    leaders_evict(&c->peers, is_deleted, data);
+}
+
+uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    return presence_usual_silence_ms(&c->peers, node_id);
+}
+
+uint64_t consensus_reported_silence_ms(const struct consensus *c, uint32_t node_id)
+{
+    return suspicion_reported_silence_ms(&c->peers, node_id);
+}
+
 /* ---- lifecycle ---- */
 
 /* Otherwise a repair at a start, followed by a restart, would hide a failing disk. */
@@ -26,11 +117,11 @@ static void on_tick(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, tick);
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
-    raft_clock_tick(c);
-    presence_tick(c);
+    raft_clock_tick(&c->peers, c->groups_by_id.count, c->ticks.count);
+    presence_tick(&c->peers);
     elections_tick(c);
-    ticks_run(&c->ticks, raft_clock_ms(c));
-    leaders_tick(c);
+    ticks_run(&c->ticks, raft_clock_ms(&c->peers));
+    repeat_announcements(c);
     entry_memory_tick(c);
     set_aside_tick(c->set_aside);
     record_corruption(c);
@@ -67,7 +158,7 @@ static double read_quiescent_groups(void *data)
 
 static double read_slowdown(void *data)
 {
-    return ((const struct consensus *)data)->clock.slowdown;
+    return ((const struct consensus *)data)->peers.clock.slowdown;
 }
 
 static double read_waiting_elections(void *data)
@@ -81,16 +172,16 @@ static void add_metrics(struct consensus *c)
     if (!m)
         return;
     metrics_add_counter(m, &c->metrics[0], "flotilla_raft_messages_sent_total",
-                        "Raft messages passed to peer links.", "", &c->counts.messages_sent);
+                        "Raft messages passed to peer links.", "", &c->peers.counts.messages_sent);
     metrics_add_counter(m, &c->metrics[1], "flotilla_raft_messages_received_total",
-                        "Raft messages received from peers.", "", &c->counts.messages_received);
+                        "Raft messages received from peers.", "", &c->peers.counts.messages_received);
     metrics_add_counter(
         m, &c->metrics[2], "flotilla_raft_messages_dropped_total",
         "Raft messages dropped because the link was down or full, or the Raft group was unknown.", "",
-        &c->counts.messages_dropped);
+        &c->peers.counts.messages_dropped);
     metrics_add_counter(m, &c->metrics[3], "flotilla_raft_messages_corrupt_total",
                         "Peer messages rejected because they were malformed or out of range.", "",
-                        &c->counts.messages_corrupt);
+                        &c->peers.counts.messages_corrupt);
     metrics_add_counter(m, &c->metrics[4], "flotilla_raft_fast_elections_total",
                         "Elections started early because the leader's node was dead or silent.", "",
                         &c->counts.elections_early);
@@ -121,10 +212,10 @@ static void add_metrics(struct consensus *c)
     metrics_add_counter(
         m, &c->metrics[13], "flotilla_raft_peer_suspicions_total",
         "Times that a peer sent nothing to this node for longer than the measured delays explain.", "",
-        &c->counts.suspicions);
+        &c->peers.counts.suspicions);
     metrics_add_counter(m, &c->metrics[14], "flotilla_raft_silent_peers_total",
                         "Times that another node confirmed this node's suspicion of a peer.", "",
-                        &c->counts.verdicts);
+                        &c->peers.counts.verdicts);
     metrics_add_gauge(m, &c->metrics[15], "flotilla_raft_slowdown",
                       "Factor by which overload has lengthened the Raft heartbeat interval and timeouts.", "",
                       read_slowdown, c);
@@ -145,12 +236,9 @@ struct consensus *consensus_create(const struct consensus_options *options)
     append_window_init(&c->append_window, options->env, proposals_on_due);
     list_init(&c->waiting);
     elections_init(&c->elections);
-    raft_clock_init(c);
-    list_init(&c->changed);
-    list_init(&c->pulls);
+    init_peers(c);
     limit_configure(c->options.env, LIMIT_SNAPSHOT_FETCH_BYTES, c->options.entry_memory_total_bytes / 2);
     list_init(&c->catchups_waiting);
-    presence_init(&c->presence);
     message_encoder_init(&c->encoder);
     arena_init(&c->arena, ARENA_LIMIT_BYTES);
     c->set_aside = set_aside_create(c);
@@ -174,7 +262,7 @@ static void on_closed(struct env_task *task)
     id_map_close(&c->truncations);
     id_map_close(&c->lacking_space);
     ticks_close(&c->ticks);
-    presence_close(&c->presence);
+    raft_peers_close(&c->peers);
     free(c);
     if (closed)
         closed(data);
@@ -197,7 +285,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     append_window_close(&c->append_window);
     elections_stop(c);
     dispatch_unregister(c);
-    leaders_close(c);
+    leaders_close(&c->peers);
     set_aside_close(c->set_aside, on_set_aside_closed);
 }
 
@@ -259,11 +347,6 @@ void consensus_set_disk_latency(struct consensus *c, uint64_t latency_us, bool i
 bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id)
 {
     return node_id == c->options.node_id ? c->disk_is_slow : rpc_peer_status(c->rpc, node_id).disk_is_slow;
-}
-
-bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id)
-{
-    return rpc_peer_is_up(c->rpc, node_id) && !rpc_peer_status(c->rpc, node_id).disk_is_full;
 }
 
 void consensus_journal_durable(struct consensus *c, uint64_t sequence)

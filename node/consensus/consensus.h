@@ -111,6 +111,8 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, 
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Returns the longest time for which a healthy peer sends nothing to this node. */
 uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id);
+/* Returns for how long other nodes have reported a peer as silent that this node does not watch, or 0. */
+uint64_t consensus_reported_silence_ms(const struct consensus *c, uint32_t node_id);
 /* Removes the Raft groups for which `is_deleted` returns true from the table of leaders. */
 void consensus_evict_deleted_groups(struct consensus *c,
                                     bool (*is_deleted)(const void *data, uint64_t raft_group_id),

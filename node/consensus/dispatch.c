@@ -3,19 +3,8 @@
 #include "node/consensus/libraft_prefetch.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/wire/compact.h"
-#include <stdio.h>
 
 /* ---- messages ---- */
-
-void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group_name, const char *reason)
-{
-    char peer[16];
-    snprintf(peer, sizeof peer, "%u", from);
-    c->counts.messages_corrupt++;
-    LOG_LIMITED(&c->log_limit, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
-                "rejected an invalid peer message", "peer=%u group=%s cause=\"%s\"", from,
-                raft_group_name ? raft_group_name : "?", reason);
-}
 
 static void receive_raft(void *data, uint32_t from, const struct frame *frame)
 {
@@ -25,10 +14,10 @@ static void receive_raft(void *data, uint32_t from, const struct frame *frame)
     const char *reason = "malformed header";
     Flotilla__RaftMessage *header =
         flotilla__raft_message__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    c->counts.messages_received++;
+    c->peers.counts.messages_received++;
     struct raft_group *g = header ? consensus_group(c, header->raft_group_id) : NULL;
     if (header && !g) {
-        c->counts.messages_dropped++;
+        c->peers.counts.messages_dropped++;
         return;
     }
     if (header &&
@@ -36,7 +25,7 @@ static void receive_raft(void *data, uint32_t from, const struct frame *frame)
         admission_receive(g, &message);
         return;
     }
-    consensus_reject(c, from, g ? g->name : NULL, reason);
+    raft_peers_reject(&c->peers, from, g ? g->name : NULL, reason);
 }
 
 enum { RUN_MESSAGES = 16 }; /* The state of this many Raft groups fits into a CPU's second-level cache. */
@@ -47,14 +36,14 @@ static size_t decode_run(struct consensus *c, uint32_t from, struct reader *r, s
     size_t count = 0;
     while (count < RUN_MESSAGES && reader_left(r) > 0) {
         const char *reason;
-        c->counts.messages_received++;
+        c->peers.counts.messages_received++;
         int rv = message_compact_decode(r, from, c->options.max_batch_bytes, &messages[count], &reason);
         if (rv == 0) {
             count++;
             continue;
         }
         const struct raft_group *g = consensus_group(c, messages[count].raft_group_id);
-        consensus_reject(c, from, g ? g->name : NULL, reason);
+        raft_peers_reject(&c->peers, from, g ? g->name : NULL, reason);
         if (rv == ERR_PROTOCOL)
             reader_init(r, NULL, 0); /* The start of the next message is unknown. */
     }
@@ -73,7 +62,7 @@ static void deliver_run(struct consensus *c, struct message *messages, size_t co
         if (g) {
             admission_receive(g, &messages[i]);
         } else {
-            c->counts.messages_dropped++;
+            c->peers.counts.messages_dropped++;
             message_clear(&messages[i]);
         }
     }
@@ -96,19 +85,19 @@ static void receive_quiescence(void *data, uint32_t from, const struct frame *fr
     struct quiescence_message message;
     reader_init(&r, frame->header, frame->head.header_length);
     while (reader_left(&r) > 0) {
-        c->counts.messages_received++;
+        c->peers.counts.messages_received++;
         if (quiescence_message_decode(&r, &message) != 0) {
-            consensus_reject(c, from, NULL, "malformed quiescence message");
+            raft_peers_reject(&c->peers, from, NULL, "malformed quiescence message");
             break;
         }
-        presence_receive(c, from, &message);
+        presence_receive(&c->peers, from, &message);
         if (message.type == QUIESCENCE_NODE_HEARTBEAT || message.type == QUIESCENCE_SUSPICION)
             continue;
         struct raft_group *g = consensus_group(c, message.raft_group_id);
         if (g)
             quiescence_receive(g, from, &message);
         else
-            c->counts.messages_dropped++;
+            c->peers.counts.messages_dropped++;
     }
 }
 
@@ -119,9 +108,9 @@ static void receive_leaders(void *data, uint32_t from, const struct frame *frame
     Flotilla__PeerLeaders *leaders =
         flotilla__peer_leaders__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
     if (leaders)
-        leaders_receive(c, from, leaders);
+        leaders_receive(&c->peers, from, leaders);
     else
-        consensus_reject(c, from, NULL, "malformed leader announcement");
+        raft_peers_reject(&c->peers, from, NULL, "malformed leader announcement");
 }
 
 static void receive_catchup(void *data, uint32_t from, const struct frame *frame)
@@ -129,7 +118,7 @@ static void receive_catchup(void *data, uint32_t from, const struct frame *frame
     struct consensus *c = data;
     arena_reset(&c->arena);
     if (frame->head.flags & FRAME_RESPONSE)
-        pull_receive_response(c, from, frame);
+        pull_receive_response(&c->peers, from, frame, &c->arena);
     else
         catchup_receive_request(c, from, frame);
 }
@@ -158,8 +147,8 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 {
     struct consensus *c = data;
     if (up) {
-        presence_add_peer(c, node_id);
-        leaders_send_all(c, node_id);
+        presence_add_peer(&c->peers, node_id);
+        leaders_send_all(&c->peers, node_id);
         return;
     }
     LIST_FOR_EACH (node, &c->groups)
@@ -168,14 +157,16 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 
 static void on_peer_dead(void *data, uint32_t node_id)
 {
-    presence_peer_died(data, node_id);
-    leaders_clear_node(data, node_id);
-    election_leader_died(data, node_id);
+    struct consensus *c = data;
+    presence_peer_died(&c->peers, node_id);
+    leaders_clear_node(&c->peers, node_id);
+    election_leader_died(c, node_id);
 }
 
 static void on_peer_removed(void *data, uint32_t node_id)
 {
-    presence_remove_peer(data, node_id);
+    struct consensus *c = data;
+    presence_remove_peer(&c->peers, node_id);
 }
 
 static struct rpc_node_status node_status(void *data)

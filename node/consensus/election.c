@@ -82,7 +82,7 @@ static void take_permit(struct raft_group *g)
     struct consensus *c = g->consensus;
     set_idle(g);
     g->election.state = ELECTION_RUNNING;
-    g->election.due_ms = raft_clock_ms(c) + PERMIT_HEARTBEATS * c->options.heartbeat_ms;
+    g->election.due_ms = raft_clock_ms(&c->peers) + PERMIT_HEARTBEATS * c->options.heartbeat_ms;
     list_push(&c->elections.running, &g->election.node);
     c->elections.running_count++;
 }
@@ -123,7 +123,7 @@ void elections_init(struct elections *all)
 void elections_tick(struct consensus *c)
 {
     struct raft_group *g;
-    while ((g = first_of(&c->elections.running)) != NULL && g->election.due_ms <= raft_clock_ms(c))
+    while ((g = first_of(&c->elections.running)) != NULL && g->election.due_ms <= raft_clock_ms(&c->peers))
         set_idle(g);
 }
 
@@ -148,7 +148,8 @@ void election_close(struct raft_group *g)
 
 static bool is_live(const struct raft_group *g, uint32_t node_id)
 {
-    return rpc_peer_is_up(g->consensus->rpc, node_id) && !suspicion_is_suspected(g->consensus, node_id);
+    return rpc_peer_is_up(g->consensus->rpc, node_id) &&
+           !suspicion_is_suspected(&g->consensus->peers, node_id);
 }
 
 /* Returns the number of live voters that precede this node in replica order. Slow disks come last. */
@@ -167,11 +168,11 @@ static unsigned round_trip_ms(const struct raft_group *g)
 {
     uint64_t longest_ms = 0;
     FOLLOWERS_FOREACH (f, &g->followers) {
-        const struct watched_peer *p = presence_find(g->consensus, f->node_id);
+        const struct watched_peer *p = presence_find(&g->consensus->peers, f->node_id);
         if (f->is_voter && p != NULL && is_live(g, f->node_id))
             longest_ms = max_u64(longest_ms, p->round_trip_peak_ms);
     }
-    return (unsigned)(longest_ms / g->consensus->clock.slowdown);
+    return (unsigned)(longest_ms / g->consensus->peers.clock.slowdown);
 }
 
 static bool reaches_majority(const struct raft_group *g)
@@ -207,7 +208,7 @@ static bool is_suspected_by_majority(const struct raft_group *g, uint32_t node_i
 {
     unsigned n = 0;
     for (unsigned i = 0; i < g->members.voter_count; i++)
-        n += suspicion_is_held_by(g->consensus, g->members.ids[i], node_id);
+        n += suspicion_is_held_by(&g->consensus->peers, g->members.ids[i], node_id);
     return members_is_majority(&g->members, n);
 }
 
@@ -275,7 +276,7 @@ static void on_schedule(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, elections.schedule_timer);
     struct list *scheduled = &c->elections.scheduled, *next;
-    uint64_t now_ms = raft_clock_ms(c), earliest_ms = UINT64_MAX;
+    uint64_t now_ms = raft_clock_ms(&c->peers), earliest_ms = UINT64_MAX;
     for (struct list *node = list_first(scheduled); node != scheduled; node = next) {
         next = node->next;
         struct raft_group *g = LIST_ITEM(node, struct raft_group, election.node);
@@ -285,7 +286,7 @@ static void on_schedule(struct env_timer *timer)
             earliest_ms = min_u64(earliest_ms, g->election.due_ms);
     }
     if (earliest_ms != UINT64_MAX)
-        env_timer_start(c->options.env, timer, (earliest_ms - now_ms) * c->clock.slowdown * NS_PER_MS,
+        env_timer_start(c->options.env, timer, (earliest_ms - now_ms) * c->peers.clock.slowdown * NS_PER_MS,
                         on_schedule);
     on_start(&c->elections.start_timer);
 }
@@ -319,7 +320,7 @@ static void schedule_early_election(struct raft_group *g, uint64_t stagger_ms)
     e->is_early = true;
     /* The voters may reach a verdict a round trip apart, and the vote request must arrive as well. */
     unsigned travel_ms = (e->is_dead ? 1u : 2u) * round_trip_ms(g);
-    e->due_ms = raft_clock_ms(c) + ((is_urgent(g) ? STAGGER_MS : stagger_ms) + travel_ms) * position;
+    e->due_ms = raft_clock_ms(&c->peers) + ((is_urgent(g) ? STAGGER_MS : stagger_ms) + travel_ms) * position;
     if (position % 2 == 1)
         list_push_front(&c->elections.scheduled, &e->node);
     else
@@ -362,7 +363,7 @@ void election_leader_is_silent(struct raft_group *g, uint64_t silence_ms)
     uint64_t timeout_ms = g->consensus->options.election_timeout_ms;
     uint64_t jitter_ms = env_random(raft_group_env(g)) % (timeout_ms / 4 + 1);
     uint64_t wait_ms = timeout_ms * 3 / 2 + timeout_ms * rank(g, libraft_leader(g->libraft)) + jitter_ms;
-    g->election.not_before_ms = raft_clock_ms(g->consensus) + wait_ms - min_u64(silence_ms, wait_ms);
+    g->election.not_before_ms = raft_clock_ms(&g->consensus->peers) + wait_ms - min_u64(silence_ms, wait_ms);
     libraft_set_election_timer(g->libraft, 0);
     libraft_expire_leader(g->libraft);
 }
@@ -395,13 +396,13 @@ static bool awaits_votes(const struct raft_group *g, uint64_t now_ms)
 {
     return libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft) &&
            now_ms < libraft_election_deadline_ms(g->libraft) +
-                        election_disk_delay_ms(g) / g->consensus->clock.slowdown;
+                        election_disk_delay_ms(g) / g->consensus->peers.clock.slowdown;
 }
 
 bool election_may_tick(struct raft_group *g)
 {
     struct election *e = &g->election;
-    uint64_t now_ms = raft_clock_ms(g->consensus);
+    uint64_t now_ms = raft_clock_ms(&g->consensus->peers);
     enum libraft_state state = libraft_state(g->libraft);
     if (state == LIBRAFT_UNAVAILABLE || now_ms < libraft_election_deadline_ms(g->libraft))
         return true;
@@ -431,7 +432,8 @@ static void back_off(struct raft_group *g)
     if (e->failed_terms < BACKOFF_TERMS_MIN || env_sabotaged(raft_group_env(g), SABOTAGE_ELECTIONS_UNLIMITED))
         return;
     uint64_t half_ms = g->consensus->options.heartbeat_ms << (e->failed_terms - 1);
-    e->backoff_until_ms = raft_clock_ms(g->consensus) + half_ms + env_random(raft_group_env(g)) % half_ms;
+    e->backoff_until_ms =
+        raft_clock_ms(&g->consensus->peers) + half_ms + env_random(raft_group_env(g)) % half_ms;
 }
 
 void election_advance(struct raft_group *g)
@@ -459,7 +461,7 @@ void election_tick(struct raft_group *g)
         retry_soon(g);
     if (g->election.campaign_until_ms == 0 || repair_is_pending(g))
         return;
-    if (raft_clock_ms(g->consensus) > g->election.campaign_until_ms || raft_group_leader(g) != 0) {
+    if (raft_clock_ms(&g->consensus->peers) > g->election.campaign_until_ms || raft_group_leader(g) != 0) {
         g->election.campaign_until_ms = 0;
         return;
     }
@@ -473,7 +475,7 @@ void election_campaign_if_preferred(struct raft_group *g)
 {
     if (!g->election.is_preferred)
         return;
-    g->election.campaign_until_ms = raft_clock_ms(g->consensus) + CAMPAIGN_FOR_MS;
+    g->election.campaign_until_ms = raft_clock_ms(&g->consensus->peers) + CAMPAIGN_FOR_MS;
     ticks_expedite(&g->consensus->ticks, g);
     election_tick(g);
 }

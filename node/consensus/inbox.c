@@ -88,7 +88,7 @@ static void deliver(struct raft_group *g, struct message *message)
     struct libraft *lr = g->libraft;
     const char *reason = admission_check_as_leader(g, message);
     if (reason) {
-        consensus_reject(g->consensus, message->peer, g->name, reason);
+        raft_peers_reject(&g->consensus->peers, message->peer, g->name, reason);
         return;
     }
     if (contradiction_rejects(g, message))

@@ -145,13 +145,13 @@ static void step_down(struct raft_group *g)
     proposals_fail(g);
     read_index_fail(g);
     if (former.is_ready)
-        leaders_resign(g->consensus, g->id, former.term);
+        leaders_resign(&g->consensus->peers, g->id, former.term);
 }
 
 void leader_resign(struct raft_group *g)
 {
     if (g->leader.is_ready)
-        leaders_resign(g->consensus, g->id, g->leader.term);
+        leaders_resign(&g->consensus->peers, g->id, g->leader.term);
     clear_term(&g->leader);
 }
 

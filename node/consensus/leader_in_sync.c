@@ -13,7 +13,8 @@ void in_sync_reset(struct raft_group *g)
 {
     FOLLOWERS_FOREACH (f, &g->followers) {
         /* All replicas of a new partition are empty, and therefore in sync. */
-        bool is_in_sync = g->leader.bootstraps || leaders_lists_in_sync(g->consensus, g->id, f->node_id);
+        bool is_in_sync =
+            g->leader.bootstraps || leaders_lists_in_sync(&g->consensus->peers, g->id, f->node_id);
         f->lag = (struct follower_lag){.is_in_sync = is_in_sync,
                                        .is_inherited = is_in_sync,
                                        .target_index = libraft_last_index(g->libraft),
@@ -25,7 +26,7 @@ void in_sync_reset(struct raft_group *g)
  * response. */
 static bool awaits_first_response(const struct raft_group *g, const struct follower *f, uint64_t now_ms)
 {
-    return f->lag.is_inherited && consensus_peer_can_store(g->consensus, f->node_id) &&
+    return f->lag.is_inherited && raft_peers_can_store(&g->consensus->peers, f->node_id) &&
            now_ms - g->leader.since_ms < FIRST_RESPONSE_MS;
 }
 
@@ -65,7 +66,7 @@ void in_sync_announce(struct raft_group *g)
         if (!f || f->lag.is_in_sync) /* f is NULL for the leader itself */
             members[count++] = g->members.ids[i];
     }
-    leaders_announce(g->consensus, g->id, g->leader.term, members, count);
+    leaders_announce(&g->consensus->peers, g->id, g->leader.term, members, count);
 }
 
 void in_sync_start(struct raft_group *g)

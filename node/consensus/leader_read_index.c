@@ -102,7 +102,7 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
     req->private_ = g;
     memset(&req->timer, 0, sizeof req->timer);
     list_push(&g->reads.next, &req->node);
-    env_timer_start(raft_group_env(g), &req->timer, raft_clock_timeout_ms(g->consensus) * NS_PER_MS,
+    env_timer_start(raft_group_env(g), &req->timer, raft_clock_timeout_ms(&g->consensus->peers) * NS_PER_MS,
                     on_timeout);
     env_defer(raft_group_env(g), &g->reads.start_task, on_iteration_end);
     return 0;

@@ -40,8 +40,8 @@ static void on_ended(struct raft_group *g)
 
 static void start_timer(struct raft_group *g)
 {
-    env_timer_start(raft_group_env(g), &g->transfer.timer, raft_clock_timeout_ms(g->consensus) * NS_PER_MS,
-                    on_timeout);
+    env_timer_start(raft_group_env(g), &g->transfer.timer,
+                    raft_clock_timeout_ms(&g->consensus->peers) * NS_PER_MS, on_timeout);
 }
 
 /* libraft does not check this, and a TimeoutNow to a follower that lacks entries wastes an election. */

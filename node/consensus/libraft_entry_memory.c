@@ -208,7 +208,7 @@ static void sweep(struct consensus *c)
  * holds less than the budget of one Raft group has nothing to gain. */
 void entry_memory_tick(struct consensus *c)
 {
-    const uint64_t now_ms = raft_clock_ms(c);
+    const uint64_t now_ms = raft_clock_ms(&c->peers);
     if (!c->needs_sweep || c->entry_bytes <= c->options.entry_memory_bytes ||
         now_ms - c->swept_ms < 2 * c->options.election_timeout_ms)
         return;

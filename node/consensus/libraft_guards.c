@@ -100,8 +100,8 @@ static void record_contact(struct libraft *lr, const struct message *message)
     enum { TIMEOUTS = 8 };
     struct raft_progress *progress = instance_progress(lr, message->peer);
     uint64_t leads_ms = env_now_ms(lr->env) - lr->group->leader.since_ms;
-    if (progress &&
-        leads_ms < TIMEOUTS * raft_clock_timeout_ms(lr->consensus) + election_disk_delay_ms(lr->group))
+    if (progress && leads_ms < TIMEOUTS * raft_clock_timeout_ms(&lr->consensus->peers) +
+                                   election_disk_delay_ms(lr->group))
         progress->recent_recv = true;
 }
 
@@ -400,7 +400,7 @@ bool guard_learner_vote(struct libraft *lr, const struct message *message)
 void guard_prevote_retry(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_PREVOTE_RETRY) || lr->raft.state != RAFT_CANDIDATE || libraft_is_pre_voting(lr) ||
-        raft_clock_ms(lr->consensus) < libraft_election_deadline_ms(lr))
+        raft_clock_ms(&lr->consensus->peers) < libraft_election_deadline_ms(lr))
         return;
     count(lr, GUARD_PREVOTE_RETRY);
     lr->raft.candidate_state.in_pre_vote = true;

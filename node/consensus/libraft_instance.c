@@ -239,7 +239,8 @@ void libraft_set_election_timer(struct libraft *lr, uint64_t start_ms)
 
 void libraft_expire_leader(struct libraft *lr)
 {
-    if (lr->raft.state == RAFT_FOLLOWER && raft_clock_ms(lr->consensus) >= libraft_election_deadline_ms(lr))
+    if (lr->raft.state == RAFT_FOLLOWER &&
+        raft_clock_ms(&lr->consensus->peers) >= libraft_election_deadline_ms(lr))
         lr->raft.follower_state.current_leader.id = 0;
 }
 
@@ -337,7 +338,7 @@ void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id)
 void libraft_restart_quorum_check(struct libraft *lr)
 {
     ASSERT(lr->raft.state == RAFT_LEADER);
-    lr->raft.election_timer_start = raft_clock_ms(lr->consensus);
+    lr->raft.election_timer_start = raft_clock_ms(&lr->consensus->peers);
     for (unsigned i = 0; lr->raft.leader_state.progress && i < lr->raft.configuration.n; i++)
         lr->raft.leader_state.progress[i].recent_recv = false;
 }

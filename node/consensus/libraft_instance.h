@@ -14,10 +14,10 @@
 #ifndef CONSENSUS_LIBRAFT_INSTANCE_H
 #define CONSENSUS_LIBRAFT_INSTANCE_H
 
-#include "node/consensus/libraft/configuration.h"
-#include "node/consensus/libraft_guards.h"
-#include "node/consensus/libraft/heap.h"
 #include "node/consensus/libraft.h"
+#include "node/consensus/libraft/configuration_codec.h"
+#include "node/consensus/libraft/heap.h"
+#include "node/consensus/libraft_guards.h"
 #include "node/consensus/raft_group_internal.h"
 #include <raft.h>
 
@@ -151,19 +151,6 @@ static inline struct log_entry entry_view(const struct raft_entry *entry, uint64
 {
     return (struct log_entry){index, entry->term, (enum log_entry_kind)entry->type, entry_bytes(entry)};
 }
-
-/* ---- configuration.c ---- */
-
-/* Initializes `configuration`. Returns 0, or ERR_CORRUPT, after which it needs no closing. */
-int configuration_decode(const void *data, size_t size, struct raft_configuration *configuration);
-/* Zeroes the padding of the configuration's encoding, which libraft leaves uninitialized. */
-void configuration_clear_padding(const struct raft_configuration *configuration, struct raft_buffer buffer);
-/* Returns the encoding with zeroed padding. The caller owns the result. */
-struct slice configuration_encode(const struct raft_configuration *configuration);
-/* Initializes `configuration` with the given nodes as voters, in this order. */
-void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n);
-/* Returns the id of the only voter, or 0 if there are several or none. */
-uint64_t configuration_only_voter(const struct raft_configuration *configuration);
 
 /* ---- libraft_membership.c ---- */
 

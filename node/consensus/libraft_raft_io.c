@@ -340,7 +340,7 @@ static struct env *env_of(const struct raft_io *io)
 static raft_time io_time(struct raft_io *io)
 {
     const struct libraft *lr = io->impl;
-    return raft_clock_ms(lr->consensus);
+    return raft_clock_ms(&lr->consensus->peers);
 }
 
 static int io_random(struct raft_io *io, int min, int max)

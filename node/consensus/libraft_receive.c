@@ -110,7 +110,7 @@ _Static_assert((int)VOTE_PHASE_UNKNOWN == (int)raft_tribool_unknown &&
 static bool owes_response(const struct libraft *lr)
 {
     return lr->raft.state == RAFT_FOLLOWER &&
-           raft_clock_ms(lr->consensus) - lr->responded_ms >= lr->consensus->options.heartbeat_ms;
+           raft_clock_ms(&lr->consensus->peers) - lr->responded_ms >= lr->consensus->options.heartbeat_ms;
 }
 
 void libraft_receive(struct libraft *lr, struct message *message)

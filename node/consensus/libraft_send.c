@@ -141,7 +141,7 @@ static int send_append_result(struct libraft *lr, uint32_t to, struct raft_appen
         .peer = to,
         .term = result.term,
         .append_entries_result = {.rejected = result.rejected, .last_log_index = result.last_log_index}};
-    lr->responded_ms = raft_clock_ms(lr->consensus);
+    lr->responded_ms = raft_clock_ms(&lr->consensus->peers);
     raft_outbox_send(lr->group, &message);
     return 0;
 }
@@ -201,7 +201,7 @@ static void send_snapshot_if_full(struct libraft *lr, uint32_t to, uint64_t term
     struct raft_group *g = lr->group;
     struct follower *f = followers_find(&g->followers, to);
     if (f == NULL || g->callbacks->remote_end == NULL || libraft_match_index(lr, to) >= lr->snapshot_index ||
-        !rpc_peer_is_up(lr->consensus->rpc, to) || consensus_peer_can_store(lr->consensus, to) ||
+        !rpc_peer_is_up(lr->consensus->rpc, to) || raft_peers_can_store(&lr->consensus->peers, to) ||
         env_now_ms(lr->env) < f->full_notice_ms)
         return;
     f->full_notice_ms = env_now_ms(lr->env) + INTERVAL_MS;

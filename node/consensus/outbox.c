@@ -49,7 +49,7 @@ static void drop_payload(struct slice *payload, unsigned n)
 
 static int count_dropped(struct consensus *c, int status)
 {
-    c->counts.messages_dropped += status != 0;
+    c->peers.counts.messages_dropped += status != 0;
     return status;
 }
 
@@ -87,10 +87,10 @@ int raft_outbox_send(struct raft_group *g, struct message *message)
     uint32_t to = message->peer;
     bool hold = !list_empty(&g->outbox.frames) || guard_hold_until_durable(g->libraft);
     if (!rpc_peer_is_up(g->consensus->rpc, to) || (hold && g->outbox.count >= MAX_HELD_FRAMES)) {
-        g->consensus->counts.messages_dropped++;
+        g->consensus->peers.counts.messages_dropped++;
         return ERR_CLOSED;
     }
-    g->consensus->counts.messages_sent++;
+    g->consensus->peers.counts.messages_sent++;
     annotate(g, message);
     if (!hold && message_compact_can_encode(message))
         return send_compact(g->consensus, to, message);

@@ -38,7 +38,7 @@ static void send_to(struct raft_group *g, uint32_t node_id, enum quiescence_mess
     const struct quiescence *q = &g->quiescence;
     const struct quiescence_message message = {
         .type = type, .raft_group_id = g->id, .term = q->term, .index = q->index, .round = q->round};
-    presence_send(g->consensus, node_id, &message);
+    presence_send(&g->consensus->peers, node_id, &message);
 }
 
 static void become_quiescent(struct raft_group *g)
@@ -60,7 +60,7 @@ uint64_t quiescence_follower_contact_ms(const struct raft_group *g, const struct
 {
     if (f->quiescence != FOLLOWER_QUIESCENT)
         return f->last_response_ms;
-    return later(f->last_response_ms, presence_contact_ms(g->consensus, f->node_id));
+    return later(f->last_response_ms, presence_contact_ms(&g->consensus->peers, f->node_id));
 }
 
 uint64_t quiescence_leader_contact_ms(const struct raft_group *g)
@@ -68,7 +68,7 @@ uint64_t quiescence_leader_contact_ms(const struct raft_group *g)
     if (!raft_group_is_quiescent(g))
         return g->follower_reads.leader_contact_ms;
     return later(g->follower_reads.leader_contact_ms,
-                 presence_contact_ms(g->consensus, g->quiescence.leader));
+                 presence_contact_ms(&g->consensus->peers, g->quiescence.leader));
 }
 
 /* ---- waking ---- */
@@ -103,11 +103,13 @@ static void wake_leader(struct raft_group *g)
 static void resume_election_timer(struct raft_group *g)
 {
     const struct consensus *c = g->consensus;
-    uint64_t now_ms = env_now_ms(c->options.env), contact_ms = presence_contact_ms(c, g->quiescence.leader);
-    if (!presence_is_present(c, g->quiescence.leader) && now_ms - contact_ms >= raft_clock_timeout_ms(c))
-        election_leader_is_silent(g, (now_ms - contact_ms) / c->clock.slowdown);
+    uint64_t now_ms = env_now_ms(c->options.env),
+             contact_ms = presence_contact_ms(&c->peers, g->quiescence.leader);
+    if (!presence_is_present(&c->peers, g->quiescence.leader) &&
+        now_ms - contact_ms >= raft_clock_timeout_ms(&c->peers))
+        election_leader_is_silent(g, (now_ms - contact_ms) / c->peers.clock.slowdown);
     else
-        libraft_set_election_timer(g->libraft, raft_clock_ms(c));
+        libraft_set_election_timer(g->libraft, raft_clock_ms(&c->peers));
 }
 
 static void wake_follower(struct raft_group *g)
@@ -152,7 +154,7 @@ static bool continue_without(struct raft_group *g, uint32_t node_id)
 {
     struct follower *f = followers_find(&g->followers, node_id);
     if (f == NULL || !raft_group_is_quiescent(g) || !raft_group_is_ready_leader(g) ||
-        presence_is_present(g->consensus, node_id))
+        presence_is_present(&g->consensus->peers, node_id))
         return false;
     release_follower(g, f);
     if (f->lag.is_in_sync)
@@ -163,7 +165,7 @@ static bool continue_without(struct raft_group *g, uint32_t node_id)
 void quiescence_peer_changed(struct consensus *c, uint32_t node_id)
 {
     bool wakes_followers =
-        presence_is_present(c, node_id) || !env_sabotaged(c->options.env, SABOTAGE_QUIET_FOREVER);
+        presence_is_present(&c->peers, node_id) || !env_sabotaged(c->options.env, SABOTAGE_QUIET_FOREVER);
     LIST_FOR_EACH (node, &c->groups) {
         struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
         if (is_leader(g) ? raft_group_has_replica(g, node_id) && !continue_without(g, node_id)
@@ -180,12 +182,12 @@ static bool followers_are_settled(const struct raft_group *g)
 {
     unsigned present = 1; /* the leader itself */
     FOLLOWERS_FOREACH (f, &g->followers) {
-        bool is_present = presence_is_present(g->consensus, f->node_id);
+        bool is_present = presence_is_present(&g->consensus->peers, f->node_id);
         if (is_present && libraft_match_index(g->libraft, f->node_id) != libraft_last_index(g->libraft))
             return false;
         if (is_present && f->incarnation != 0)
             return false; /* Only a further response can show that the wiped replica is repaired. */
-        if (f->lag.is_in_sync != (is_present && consensus_peer_can_store(g->consensus, f->node_id)))
+        if (f->lag.is_in_sync != (is_present && raft_peers_can_store(&g->consensus->peers, f->node_id)))
             return false;
         present += is_present && f->is_voter;
     }
@@ -200,7 +202,7 @@ static void begin_round(struct raft_group *g)
                                         .index = libraft_last_index(g->libraft),
                                         .round = g->quiescence.round + 1};
     FOLLOWERS_FOREACH (f, &g->followers)
-        if (presence_is_present(g->consensus, f->node_id))
+        if (presence_is_present(&g->consensus->peers, f->node_id))
             f->quiescence = FOLLOWER_ASKED;
 }
 
@@ -228,7 +230,7 @@ void quiescence_tick(struct raft_group *g)
 {
     const struct quiescence *q = &g->quiescence;
     uint64_t now_ms = env_now_ms(raft_group_env(g)), timeout_ms = g->consensus->options.election_timeout_ms;
-    if (q->state == QUIESCENCE_ASKING && now_ms - q->asked_ms >= raft_clock_timeout_ms(g->consensus))
+    if (q->state == QUIESCENCE_ASKING && now_ms - q->asked_ms >= raft_clock_timeout_ms(&g->consensus->peers))
         send_requests(g);
     if (q->state != QUIESCENCE_AWAKE || !raft_group_is_ready_leader(g) ||
         ticks_idle_ms(g) < IDLE_TIMEOUTS * timeout_ms || !is_settled(g))
@@ -259,7 +261,7 @@ static void receive_acceptance(struct raft_group *g, struct follower *f, const s
 static void receive_request(struct raft_group *g, uint32_t from, const struct quiescence_message *m)
 {
     struct quiescence *q = &g->quiescence;
-    if (!is_in_state(g, from, m->term, m->index) || !presence_is_present(g->consensus, from))
+    if (!is_in_state(g, from, m->term, m->index) || !presence_is_present(&g->consensus->peers, from))
         return;
     *q = (struct quiescence){
         .state = q->state, .leader = from, .term = m->term, .index = m->index, .round = m->round};

@@ -13,6 +13,7 @@
 #define CONSENSUS_RAFT_GROUP_H
 
 #include "node/consensus/consensus.h"
+#include "node/consensus/libraft/configuration.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 
@@ -292,9 +293,6 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
  * The members are those of the newest configuration in this replica's log, committed or not. A learner
  * receives the log, but counts in no quorum. A replica that is being added or was removed may be no member.
  */
-
-/* Every node of the largest cluster, and some that await removal. */
-enum { RAFT_GROUP_MEMBERS_MAX = 2176 };
 
 /* Both functions return node ids that are valid until the next event of this Raft group. The voters come
  * first, in order of preference, so the result of raft_group_voters is a prefix of raft_group_replicas. */

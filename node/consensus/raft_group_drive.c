@@ -21,7 +21,7 @@ static void report_role(struct raft_group *g)
     uint32_t leader = raft_group_leader(g);
     if (role != RAFT_GROUP_LEADER && leader != 0 &&
         (leader != d->reported.leader || term != d->reported.term))
-        leaders_set(g->consensus, g->id, leader, term);
+        leaders_set(&g->consensus->peers, g->id, leader, term);
     d->reported.leader = leader;
     bool is_ready = g->leader.is_ready;
     if (role == d->reported.role && term == d->reported.term && is_ready == d->reported.is_ready)
@@ -129,8 +129,8 @@ static bool leaves_election_to_others(const struct raft_group *g)
     enum { TIMEOUTS = 4 };
     return g->consensus->disk_is_slow && g->members.voter_count > 1 &&
            libraft_state(g->libraft) == LIBRAFT_FOLLOWER &&
-           raft_clock_ms(g->consensus) < libraft_election_deadline_ms(g->libraft) +
-                                             TIMEOUTS * g->consensus->options.election_timeout_ms;
+           raft_clock_ms(&g->consensus->peers) < libraft_election_deadline_ms(g->libraft) +
+                                                     TIMEOUTS * g->consensus->options.election_timeout_ms;
 }
 
 /* A voter with an empty log has no configuration. libraft would ignore its ticks, so it would keep a lost

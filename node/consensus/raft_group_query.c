@@ -79,12 +79,12 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
     const struct follower *f = followers_find(&g->followers, node_id);
     if (!f)
         return node_id == g->consensus->options.node_id;
-    if (!consensus_peer_can_store(g->consensus, node_id))
+    if (!raft_peers_can_store(&g->consensus->peers, node_id))
         return false; /* A recent response does not count if the link is down or the disk is full. */
     uint64_t match = libraft_match_index(g->libraft, node_id);
     uint64_t age_ms = env_now_ms(raft_group_env(g)) - quiescence_follower_contact_ms(g, f);
     return match > 0 && match >= libraft_compacted_index(g->libraft) &&
-           age_ms <= raft_clock_timeout_ms(g->consensus);
+           age_ms <= raft_clock_timeout_ms(&g->consensus->peers);
 }
 
 struct replica_progress raft_group_replica_progress(const struct raft_group *g, uint32_t node_id)
@@ -127,7 +127,7 @@ bool raft_group_has_full_replica(const struct raft_group *g)
         uint32_t node_id = g->members.ids[i];
         if (consensus_disk_space(c, node_id) != DISK_SPACE_OK ||
             (node_id != c->options.node_id && rpc_peer_is_up(c->rpc, node_id) &&
-             !consensus_peer_can_store(c, node_id)))
+             !raft_peers_can_store(&c->peers, node_id)))
             return true;
     }
     return raft_group_disk_is_full(g);
@@ -141,7 +141,7 @@ bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
         uint32_t node_id = g->members.ids[i];
         if (consensus_disk_space(c, node_id) >= level)
             short_of_space++;
-        else if (node_id == c->options.node_id || consensus_peer_can_store(c, node_id))
+        else if (node_id == c->options.node_id || raft_peers_can_store(&c->peers, node_id))
             others++;
     }
     bool is_lacking = short_of_space > 0 && !members_is_majority(&g->members, others);

@@ -23,7 +23,7 @@ struct slice adoption_read(const struct raft_group *g, const Flotilla__CatchupRe
 
     *crc = crc32c(0, record.data, record.size);
     return slice_copy(record.data + position,
-                      min_size(record.size - position, pull_chunk_bytes(g->consensus)));
+                      min_size(record.size - position, pull_chunk_bytes(&g->consensus->peers)));
 }
 
 /* The journal's indexes may describe entries that a corrupt replica no longer has. */
@@ -78,7 +78,7 @@ static int request_chunk(struct adoption *a, uint32_t peer)
     request.snapshot_index = a->index;
     request.snapshot_position = (uint32_t)a->record.size;
     request.is_patch = true;
-    return pull_start(a->group->consensus, &a->pull, peer, &request, TIMEOUT_MS, on_chunk);
+    return pull_start(&a->group->consensus->peers, &a->pull, peer, &request, TIMEOUT_MS, on_chunk);
 }
 
 static void on_chunk(struct peer_pull *pull, const Flotilla__CatchupResponse *response,
@@ -110,7 +110,7 @@ int adoption_start(struct adoption *a, struct raft_group *g, uint32_t peer, uint
 void adoption_close(struct adoption *a)
 {
     if (a->group != NULL)
-        pull_stop(a->group->consensus, &a->pull);
+        pull_stop(&a->group->consensus->peers, &a->pull);
     bytes_close(&a->record);
     *a = (struct adoption){0};
 }

@@ -8,6 +8,8 @@
 
 #include "node/consensus/peers/pull.h"
 
+struct raft_group;
+
 /* All zeros is an idle adoption. The fields are private. */
 struct adoption {
     struct peer_pull pull;

@@ -1,8 +1,9 @@
 /* The follower's side of a catch-up: requests chunks, verifies them and appends them to the log. */
 #include "node/consensus/recovery_catchup.h"
+#include "node/consensus/full_follower.h"
 #include "node/consensus/libraft_guards.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/full_follower.h"
+#include "node/consensus/wire/catchup_parse.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "proto/util/units.h"
@@ -34,7 +35,7 @@ static int spare_replicas(const struct raft_group *g)
     const struct members *m = &g->members;
     int in_sync = 0, voters = (int)m->voter_count;
     for (unsigned i = 0; i < m->voter_count; i++)
-        in_sync += m->ids[i] != c->options.node_id && leaders_lists_in_sync(c, g->id, m->ids[i]);
+        in_sync += m->ids[i] != c->options.node_id && leaders_lists_in_sync(&c->peers, g->id, m->ids[i]);
     /* A learner of a partition that has all its voters restores no redundancy, so it goes last. */
     return in_sync == voters ? NODE_SET_MAX : in_sync - (voters / 2 + 1);
 }
@@ -64,7 +65,7 @@ static void on_next_chunk(struct env_timer *timer)
         return;
     }
     c->catchup_active = u;
-    if (throttle_acquire(c->options.throttle, &u->permit, priority, pull_chunk_bytes(c), on_admitted))
+    if (throttle_acquire(c->options.throttle, &u->permit, priority, pull_chunk_bytes(&c->peers), on_admitted))
         request(u);
 }
 
@@ -117,7 +118,7 @@ static void catchup_free(struct catchup *u)
     if (list_empty(&g->consensus->catchups_waiting))
         env_timer_stop(raft_group_env(g), &g->consensus->catchup_timer);
     env_timer_stop(raft_group_env(g), &u->timer);
-    pull_stop(g->consensus, &u->pull);
+    pull_stop(&g->consensus->peers, &u->pull);
     if (u->append)
         u->append->catchup = NULL;
     message_clear(&u->install);
@@ -216,8 +217,8 @@ static void request(struct catchup *u)
     message.raft_group_id = g->id;
     message.from_index = u->next;
     message.to_index = target_index(u);
-    message.max_bytes = (uint32_t)pull_chunk_bytes(c);
-    if (pull_start(c, &u->pull, u->from, &message, RESPONSE_TIMEOUT_MS, on_response) != 0)
+    message.max_bytes = (uint32_t)pull_chunk_bytes(&c->peers);
+    if (pull_start(&c->peers, &u->pull, u->from, &message, RESPONSE_TIMEOUT_MS, on_response) != 0)
         catchup_abort(g, "leader not reachable");
 }
 
@@ -273,7 +274,7 @@ static void roll_back(struct catchup *u, uint64_t index)
 
 static void reject_response(struct catchup *u, const char *reason)
 {
-    consensus_reject(u->group->consensus, u->from, u->group->name, reason);
+    raft_peers_reject(&u->group->consensus->peers, u->from, u->group->name, reason);
     catchup_abort(u->group, reason);
 }
 
@@ -574,7 +575,7 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
     if (message->type != MESSAGE_INSTALL_SNAPSHOT || message->term < libraft_term(g->libraft))
         return false;
     if (!snapshot_is_valid(s)) {
-        consensus_reject(g->consensus, message->peer, g->name, "invalid snapshot record");
+        raft_peers_reject(&g->consensus->peers, message->peer, g->name, "invalid snapshot record");
         return true;
     }
     if (g->callbacks->remote_end != NULL && raft_group_disk_is_full(g))

@@ -10,6 +10,10 @@
 
 #include "node/consensus/peers/pull.h"
 #include "node/storage/log/log_cleaning.h"
+#include "node/storage/throttle.h"
+
+struct consensus;
+struct raft_group;
 
 /* Entries that a catch-up has appended to the log and that libraft does not know yet. They were never
  * acknowledged, so they are not loaded after a restart. Mirrors a record in the journal. */
@@ -55,15 +59,5 @@ void catchup_mark_fetched(struct raft_group *g, uint64_t from_index, uint64_t pr
 /* Clears the fetched suffix, because libraft now accounts for every entry in the log. */
 void catchup_adopt_suffix(struct raft_group *g);
 void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame);
-
-/* Verifies the batches in `bytes` and converts them to log entries that start at `first_index` and
- * `next_offset`. A `next_offset` of -1 is not checked. Returns the number of entries or ERR_CORRUPT. The
- * caller frees `*entries` and releases their slices. */
-int catchup_parse(const struct slice *bytes, uint64_t first_index, int64_t next_offset,
-                  uint32_t max_batch_bytes, struct log_entry **entries);
-/* These functions shorten a gap, so that it begins at, or ends before, the entry `index` with the given
- * offset. They return false if the entry is no gap or does not contain that position. */
-bool catchup_begin_gap_at(struct log_entry *entry, uint64_t index, int64_t offset);
-bool catchup_end_gap_at(struct log_entry *entry, uint64_t index, int64_t offset);
 
 #endif

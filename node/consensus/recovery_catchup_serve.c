@@ -226,7 +226,7 @@ void catchup_receive_request(struct consensus *c, uint32_t from, const struct fr
     Flotilla__CatchupRequest *request = flotilla__catchup_request__unpack(
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
     if (!request) {
-        consensus_reject(c, from, NULL, "malformed catch-up request");
+        raft_peers_reject(&c->peers, from, NULL, "malformed catch-up request");
         return;
     }
     struct raft_group *g = consensus_group(c, request->raft_group_id);

@@ -74,7 +74,7 @@ static bool ask_leader(struct raft_group *g, uint64_t index, pull_cb *cb)
     request.raft_group_id = g->id;
     request.from_index = request.to_index = index;
     request.max_bytes = 1;
-    return pull_start(c, &g->deleted_range.pull, leader, &request, RESPONSE_TIMEOUT_MS, cb) == 0;
+    return pull_start(&c->peers, &g->deleted_range.pull, leader, &request, RESPONSE_TIMEOUT_MS, cb) == 0;
 }
 
 void deleted_range_tick(struct raft_group *g)
@@ -90,7 +90,7 @@ void deleted_range_tick(struct raft_group *g)
 
 void deleted_range_stop(struct raft_group *g)
 {
-    pull_stop(g->consensus, &g->deleted_range.pull);
+    pull_stop(&g->consensus->peers, &g->deleted_range.pull);
 }
 
 /* ---- a replica that cannot open ---- */

@@ -10,6 +10,8 @@
 #include "node/consensus/peers/pull.h"
 #include "node/storage/log/log.h"
 
+struct raft_group;
+
 struct deleted_range {
     struct peer_pull pull;
     uint64_t next_request_ms;

@@ -103,7 +103,7 @@ static void end_fetch(struct raft_group *g)
         return;
     g->consensus->snapshot_fetch_bytes -= f->install.install_snapshot.fetch_size;
     g->large_snapshots.fetch = NULL;
-    pull_stop(g->consensus, &f->pull);
+    pull_stop(&g->consensus->peers, &f->pull);
     message_clear(&f->install);
     bytes_close(&f->record);
     free(f);
@@ -118,7 +118,8 @@ static void request_chunk(struct snapshot_fetch *f)
     request.raft_group_id = f->group->id;
     request.snapshot_index = f->install.install_snapshot.last_index;
     request.snapshot_position = (uint32_t)f->record.size;
-    if (pull_start(f->group->consensus, &f->pull, f->install.peer, &request, TIMEOUT_MS, on_chunk) != 0)
+    if (pull_start(&f->group->consensus->peers, &f->pull, f->install.peer, &request, TIMEOUT_MS, on_chunk) !=
+        0)
         end_fetch(f->group);
 }
 

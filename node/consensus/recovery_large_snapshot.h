@@ -7,6 +7,8 @@
 
 #include "node/consensus/peers/pull.h"
 
+struct raft_group;
+
 struct large_snapshots {
     struct snapshot_fetch *fetch; /* NULL unless this replica is fetching one. */
     struct list pins;             /* The snapshots that other replicas are fetching from this one. */

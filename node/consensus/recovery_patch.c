@@ -140,7 +140,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
 static void fetch_free(struct patch_fetch *f)
 {
     struct raft_group *g = f->group;
-    pull_stop(g->consensus, &f->pull);
+    pull_stop(&g->consensus->peers, &f->pull);
     adoption_close(&f->adoption);
     env_task_stop(raft_group_env(g), &f->task);
     journal_wait_stop(&f->wait);
@@ -252,12 +252,13 @@ static void verify_refiller(struct patch_fetch *f, uint64_t index)
     message.from_index = index;
     message.to_index =
         min_u64(f->tally.refill_index, g->patching.end_index != 0 ? g->patching.end_index : UINT64_MAX);
-    message.max_bytes = (uint32_t)pull_chunk_bytes(g->consensus);
+    message.max_bytes = (uint32_t)pull_chunk_bytes(&g->consensus->peers);
     message.is_patch = true;
 
     if (index > message.to_index)
         truncate_at_hole(f);
-    else if (pull_start(g->consensus, &f->pull, f->tally.refiller, &message, TIMEOUT_MS, on_verified) != 0)
+    else if (pull_start(&g->consensus->peers, &f->pull, f->tally.refiller, &message, TIMEOUT_MS,
+                        on_verified) != 0)
         patch_fetch_abort(g);
 }
 
@@ -507,11 +508,12 @@ static void ask_next_member(struct patch_fetch *f)
     message.raft_group_id = g->id;
     message.from_index = needed.first_index;
     message.to_index = needed.end_index;
-    message.max_bytes = (uint32_t)min_u64(
-        pull_chunk_bytes(c), !has_end(&needed) ? 1
-                             : needed.end_index == LOG_HOLE_UNKNOWN
-                                 ? needed.end_position - min_u64(needed.first_position, needed.end_position)
-                                 : UINT64_MAX);
+    message.max_bytes =
+        (uint32_t)min_u64(pull_chunk_bytes(&c->peers),
+                          !has_end(&needed) ? 1
+                          : needed.end_index == LOG_HOLE_UNKNOWN
+                              ? needed.end_position - min_u64(needed.first_position, needed.end_position)
+                              : UINT64_MAX);
     message.is_patch = true;
     const struct members *m = &g->members;
     const unsigned count = m->count + (g->running ? 0 : m->preferred.count);
@@ -524,7 +526,7 @@ static void ask_next_member(struct patch_fetch *f)
         if (f->peer == 0 || f->peer == c->options.node_id ||
             (!is_member && raft_group_has_replica(g, f->peer)))
             continue;
-        if (pull_start(c, &f->pull, f->peer, &message, TIMEOUT_MS, on_response) == 0)
+        if (pull_start(&c->peers, &f->pull, f->peer, &message, TIMEOUT_MS, on_response) == 0)
             return;
         note_silence(f);
     }

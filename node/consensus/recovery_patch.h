@@ -16,6 +16,8 @@
 #include "node/consensus/peers/pull.h"
 #include "node/storage/log/log_holes.h"
 
+struct raft_group;
+
 struct patching {
     struct patch_fetch *fetch; /* NULL unless an attempt runs. */
     bool stops_replica;

@@ -185,7 +185,7 @@ bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reas
 /* Restarts the election timer, which has expired on all nodes while they waited. */
 static void begin_bootstrap(struct raft_group *g)
 {
-    libraft_set_election_timer(g->libraft, raft_clock_ms(g->consensus));
+    libraft_set_election_timer(g->libraft, raft_clock_ms(&g->consensus->peers));
     election_campaign_if_preferred(g);
 }
 

@@ -84,7 +84,7 @@ static uint64_t due(struct raft_group *g)
 /* A slower clock must also reduce the ticks of the Raft groups that have no due time. */
 static uint64_t earliest_ms(const struct consensus *c, uint64_t now_ms)
 {
-    return c->clock.slowdown > 1 ? now_ms + c->options.heartbeat_ms / 2 : 0;
+    return c->peers.clock.slowdown > 1 ? now_ms + c->options.heartbeat_ms / 2 : 0;
 }
 
 /* Returns true if the tick has become unnecessary, because the leader has sent entries since it was

@@ -1,7 +1,8 @@
 /* Applies and encodes cuts. */
 #include "node/archive/catalog/catalog.h"
 #include "node/base/assert.h"
-#include "node/consensus/recovery_catchup.h"
+#include "node/consensus/wire/catchup_parse.h"
+#include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

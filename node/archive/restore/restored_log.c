@@ -1,7 +1,7 @@
 #include "node/archive/restore/restored_log.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/raft_group.h"
-#include "node/consensus/recovery_catchup.h"
+#include "node/consensus/wire/catchup_parse.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"

@@ -3,7 +3,7 @@
 
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/peers/peers.h"
-#include "node/consensus/peers/suspicion.h"
+#include "node/consensus/consensus.h"
 #include "proto/util/units.h"
 
 unsigned cluster_reached_voters(const struct cluster *c)
@@ -42,7 +42,7 @@ bool cluster_node_silent_for(struct cluster *c, uint32_t node_id, uint64_t for_n
     const struct rpc *rpc = cluster_options(c)->rpc;
     uint64_t silence_ms = rpc_peer_is_silent(rpc, node_id)
                               ? env_now_ms(cluster_env(c)) - rpc_peer_received_ms(rpc, node_id)
-                              : suspicion_reported_silence_ms(cluster_options(c)->consensus, node_id);
+                              : consensus_reported_silence_ms(cluster_options(c)->consensus, node_id);
     return silence_ms > 0 && silence_ms >= for_ns / NS_PER_MS && cluster_metadata_current(c) &&
            !follows_controller(c, node_id);
 }

@@ -1,7 +1,8 @@
 /* Encoding and strict decoding of libraft's configurations. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/base/assert.h"
-#include "node/consensus/libraft_instance.h"
+#include "node/base/node_set.h"
+#include "node/consensus/libraft/configuration_codec.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include <stdio.h>

@@ -11,6 +11,8 @@
 #include <stdbool.h>
 
 enum { CONFIGURATION_MAX_BYTES = 64 * 1024 };
+/* Every node of the largest cluster, and some that await removal. */
+enum { RAFT_GROUP_MEMBERS_MAX = 2176 };
 
 /* Encodes a configuration in which all given nodes are voters. The same list gives the same bytes on every
  * node. The caller owns the result. */

@@ -13,10 +13,7 @@
  * voters. A voter needs every node, and a core 0 every other core 0. A node sends to the peers that it needs
  * and to those that need it, and can suspect only the former. The other peers are absent.
  *
- * The heartbeats also measure the round trip, and carry the data of suspicion.h and raft_clock.h.
- *
- * Invariant: quiescence_peer_changed is called whenever a peer becomes present or absent, has restarted, has
- * sent a wake-up that was lost, or gains or loses the ability to store entries. */
+ * The heartbeats also measure the round trip, and carry the data of suspicion.h and raft_clock.h. */
 #ifndef CONSENSUS_PEERS_PRESENCE_H
 #define CONSENSUS_PEERS_PRESENCE_H
 
@@ -25,13 +22,13 @@
 #include "node/consensus/peers/suspicion.h"
 #include "node/consensus/wire/quiescence_message.h"
 
-struct consensus;
+struct raft_peers;
 
 struct watched_peer {
     struct list node; /* Link in presence.peers. */
     uint32_t node_id;
     bool is_present;
-    bool can_store; /* The result of consensus_peer_can_store at the previous tick. */
+    bool can_store; /* The result of raft_peers_can_store at the previous tick. */
     bool is_needed;
     bool needs_this_node;   /* According to its last node heartbeat. */
     uint64_t shared_review; /* The last review that found a common Raft group. */
@@ -59,23 +56,28 @@ struct presence {
 void presence_init(struct presence *presence);
 void presence_close(struct presence *presence);
 /* Starts to send node heartbeats to the peer, unless it is known already. */
-void presence_add_peer(struct consensus *c, uint32_t node_id);
+void presence_add_peer(struct raft_peers *peers, uint32_t node_id);
 /* Frees the state of a peer that the RPC layer has removed. */
-void presence_remove_peer(struct consensus *c, uint32_t node_id);
+void presence_remove_peer(struct raft_peers *peers, uint32_t node_id);
 /* Makes the peer absent immediately, because its process has exited. */
-void presence_peer_died(struct consensus *c, uint32_t node_id);
+void presence_peer_died(struct raft_peers *peers, uint32_t node_id);
 /* Sends the node heartbeats that are due, and detects silent peers. Call it twice per heartbeat interval. */
-void presence_tick(struct consensus *c);
+void presence_tick(struct raft_peers *peers);
+
+/* Records that this node needs the peer for a Raft group. Only raft_peers_options.list_shared may call it. */
+void presence_note_shared(struct raft_peers *peers, uint32_t node_id);
 
 /* Sends the message. It is lost if the link is down or full. */
-void presence_send(struct consensus *c, uint32_t to, const struct quiescence_message *message);
+void presence_send(struct raft_peers *peers, uint32_t to, const struct quiescence_message *message);
 /* Processes a node heartbeat or a suspicion, or counts a wake-up. Must see every received message. */
-void presence_receive(struct consensus *c, uint32_t from, const struct quiescence_message *message);
+void presence_receive(struct raft_peers *peers, uint32_t from, const struct quiescence_message *message);
 
 /* Returns NULL for an unknown node. */
-struct watched_peer *presence_find(const struct consensus *c, uint32_t node_id);
-bool presence_is_present(const struct consensus *c, uint32_t node_id);
+struct watched_peer *presence_find(const struct raft_peers *peers, uint32_t node_id);
+bool presence_is_present(const struct raft_peers *peers, uint32_t node_id);
 /* Returns the time at which the peer's last node heartbeat arrived, or 0. */
-uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id);
+uint64_t presence_contact_ms(const struct raft_peers *peers, uint32_t node_id);
+/* Returns the longest time for which the peer sends nothing to this node while it is healthy. */
+uint64_t presence_usual_silence_ms(const struct raft_peers *peers, uint32_t node_id);
 
 #endif

@@ -12,9 +12,10 @@
 #ifndef CONSENSUS_PEERS_RAFT_CLOCK_H
 #define CONSENSUS_PEERS_RAFT_CLOCK_H
 
+#include <stddef.h>
 #include <stdint.h>
 
-struct consensus;
+struct raft_peers;
 
 enum { RAFT_CLOCK_SLOWDOWN_MAX = 128 };
 
@@ -26,12 +27,13 @@ struct raft_clock {
     uint64_t changed_ms; /* Last time at which `needed` was confirmed or lowered. */
 };
 
-void raft_clock_init(struct consensus *c);
-/* Adjusts the slowdown to the measured delays. Call it twice per heartbeat interval. */
-void raft_clock_tick(struct consensus *c);
+void raft_clock_init(struct raft_peers *peers);
+/* Adjusts the slowdown to the measured delays. Call it twice per heartbeat interval, with the numbers of
+ * this node's Raft groups, and of those that are not quiescent. */
+void raft_clock_tick(struct raft_peers *peers, size_t group_count, size_t awake_count);
 /* Returns the time in milliseconds. It is not comparable with env_now_ms. */
-uint64_t raft_clock_ms(const struct consensus *c);
+uint64_t raft_clock_ms(const struct raft_peers *peers);
 /* Returns the current length of the election timeout in real time. */
-uint64_t raft_clock_timeout_ms(const struct consensus *c);
+uint64_t raft_clock_timeout_ms(const struct raft_peers *peers);
 
 #endif

@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct consensus;
+struct raft_peers;
 struct watched_peer;
 
 /* The state for one peer. All zeros mean that it is not watched yet. */
@@ -38,21 +38,21 @@ struct suspicion {
 void suspicion_close(struct suspicion *s);
 /* Updates the peer's silence. `running_ms` is the time since the previous tick during which this node was
  * running, and `is_late` is true if it was stalled. Returns true if the peer is newly suspected. */
-bool suspicion_tick(struct consensus *c, struct watched_peer *p, uint64_t running_ms, bool is_late);
+bool suspicion_tick(struct raft_peers *peers, struct watched_peer *p, uint64_t running_ms, bool is_late);
 /* Stops watching a peer whose process has exited, until its next node heartbeat. */
-void suspicion_reset(struct consensus *c, struct watched_peer *p);
+void suspicion_reset(struct raft_peers *peers, struct watched_peer *p);
 /* Sends this node's suspicions. They must directly follow a node heartbeat, which revokes the earlier ones.
  */
-void suspicion_send(struct consensus *c, uint32_t to);
+void suspicion_send(struct raft_peers *peers, uint32_t to);
 void suspicion_receive_heartbeat(struct watched_peer *from);
-void suspicion_receive(struct consensus *c, struct watched_peer *from, uint32_t suspect_id);
+void suspicion_receive(struct raft_peers *peers, struct watched_peer *from, uint32_t suspect_id);
 
 /* Returns true if this node suspects the node. */
-bool suspicion_is_suspected(const struct consensus *c, uint32_t node_id);
+bool suspicion_is_suspected(const struct raft_peers *peers, uint32_t node_id);
 /* Returns true if the node `by`, which may be this one, is known to suspect the node. */
-bool suspicion_is_held_by(const struct consensus *c, uint32_t by, uint32_t node_id);
+bool suspicion_is_held_by(const struct raft_peers *peers, uint32_t by, uint32_t node_id);
 /* Returns for how long a node that this one does not watch has been silent, or 0. It relies on the reports of
  * two other nodes, such as the metadata's voters, which watch all nodes. */
-uint64_t suspicion_reported_silence_ms(const struct consensus *c, uint32_t node_id);
+uint64_t suspicion_reported_silence_ms(const struct raft_peers *peers, uint32_t node_id);
 
 #endif

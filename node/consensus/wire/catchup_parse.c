@@ -1,5 +1,9 @@
-/* Verifies the batches in a catch-up response, and converts them to log entries. */
-#include "node/consensus/recovery_catchup.h"
+/* Parses the batches that a catch-up has fetched, and shortens gaps. */
+#include "node/consensus/wire/catchup_parse.h"
+#include "node/consensus/wire/message.h"
+#include "proto/batch.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct parser {

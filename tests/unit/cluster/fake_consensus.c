@@ -1,6 +1,5 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
-#include "node/consensus/peers/suspicion.h"
 #include "node/consensus/image.h"
 #include "node/consensus/replica_progress.h"
 #include "proto/util/memory.h"
@@ -723,7 +722,7 @@ bool consensus_peer_is_loading(const struct consensus *c, uint32_t node_id, uint
     return false;
 }
 
-uint64_t suspicion_reported_silence_ms(const struct consensus *c, uint32_t node_id)
+uint64_t consensus_reported_silence_ms(const struct consensus *c, uint32_t node_id)
 {
     (void)c, (void)node_id;
     return 0;

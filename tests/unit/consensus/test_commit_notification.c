@@ -36,7 +36,7 @@ static void test_followers_apply_immediately_when_leader_pushes_commit_index(voi
 static void test_commit_push_sends_one_message_per_follower(void **state)
 {
     (void)state;
-    const uint64_t *sent = &cluster_leader(&simulated.cluster, 0)->consensus->counts.messages_sent;
+    const uint64_t *sent = &cluster_leader(&simulated.cluster, 0)->consensus->peers.counts.messages_sent;
     uint64_t before = *sent;
     for (int i = 0; i < ROUNDS; i++) {
         simulated_propose(&simulated, 1, 100);

@@ -33,7 +33,7 @@ static void charge(unsigned i)
     const struct consensus *c = cluster->nodes[i].consensus;
     struct cpu *cpu = &cpus[i];
     uint64_t now_ns = sim_now_ns(simulated.sim);
-    uint64_t messages = c->counts.messages_sent + c->counts.messages_received;
+    uint64_t messages = c->peers.counts.messages_sent + c->peers.counts.messages_received;
     if (cpu->busy_until_ns < now_ns)
         cpu->busy_until_ns = now_ns;
     cpu->busy_until_ns += (messages - cpu->messages) * MESSAGE_COST_US * 1000;
@@ -82,7 +82,7 @@ static void start_cluster(enum sabotage sabotage)
     for (unsigned i = 0; i < NODES; i++) {
         const struct consensus *c = cluster->nodes[i].consensus;
         cluster->nodes[i].env->sabotage = sabotage;
-        cpus[i] = (struct cpu){.messages = c->counts.messages_sent + c->counts.messages_received};
+        cpus[i] = (struct cpu){.messages = c->peers.counts.messages_sent + c->peers.counts.messages_received};
     }
 }
 

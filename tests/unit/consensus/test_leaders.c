@@ -27,7 +27,7 @@ static void test_leader_announcement_is_delivered_despite_full_send_queue(void *
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
     leader->rpc->options.queue_bytes_max = 0;
-    leaders_announce(leader, REMOTE_GROUP_ID, 5, NULL, 0);
+    leaders_announce(&leader->peers, REMOTE_GROUP_ID, 5, NULL, 0);
     sim_run_for(simulated.sim, 100ull * MS);
     for (unsigned i = 1; i < NODES; i++)
         assert_int_equal(consensus_leader_of(cluster->nodes[i].consensus, REMOTE_GROUP_ID, NULL), 1);
@@ -43,11 +43,11 @@ static void test_leader_table_evicts_deleted_groups(void **state)
     (void)state;
     const uint64_t deleted = REMOTE_GROUP_ID;
     struct consensus *c = cluster->nodes[0].consensus;
-    unsigned known = HASH_COUNT(c->leaders);
-    leaders_announce(c, deleted, 5, NULL, 0);
-    leaders_announce(c, deleted + 1, 5, NULL, 0);
+    unsigned known = HASH_COUNT(c->peers.leaders.table);
+    leaders_announce(&c->peers, deleted, 5, NULL, 0);
+    leaders_announce(&c->peers, deleted + 1, 5, NULL, 0);
     consensus_evict_deleted_groups(c, matches_id, &deleted);
-    assert_int_equal(HASH_COUNT(c->leaders), known + 1);
+    assert_int_equal(HASH_COUNT(c->peers.leaders.table), known + 1);
     assert_int_equal(consensus_leader_of(c, deleted, NULL), 0);
     assert_int_equal(consensus_leader_of(c, deleted + 1, NULL), 1);
     sim_run_for(simulated.sim, 100ull * MS);
@@ -62,7 +62,7 @@ static void receive_announcement(struct consensus *c, uint64_t raft_group_id, ui
     info.term = term;
     leaders.leaders = &infos;
     leaders.n_leaders = 1;
-    leaders_receive(c, 2, &leaders);
+    leaders_receive(&c->peers, 2, &leaders);
 }
 
 static void test_leader_table_stays_within_limit_when_unknown_groups_are_announced(void **state)
@@ -71,7 +71,7 @@ static void test_leader_table_stays_within_limit_when_unknown_groups_are_announc
     struct consensus *c = cluster->nodes[0].consensus;
     for (uint64_t i = 0; i < LEADERS_MAX + 10; i++)
         receive_announcement(c, REMOTE_GROUP_ID + i, 5);
-    assert_int_equal(HASH_COUNT(c->leaders), LEADERS_MAX);
+    assert_int_equal(HASH_COUNT(c->peers.leaders.table), LEADERS_MAX);
     uint64_t term;
     receive_announcement(c, REMOTE_GROUP_ID, 6);
     assert_int_equal(consensus_leader_of(c, REMOTE_GROUP_ID, &term), 2);

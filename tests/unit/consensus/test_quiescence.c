@@ -73,7 +73,7 @@ static int set_up_nothing(void **state)
     return 0;
 }
 
-#define SUM(counter) sum_counter(offsetof(struct consensus, counts.counter))
+#define SUM(counter) sum_counter(offsetof(struct consensus, counter))
 
 static uint64_t sum_counter(size_t offset)
 {
@@ -107,10 +107,10 @@ static bool is_in_sync(unsigned node)
 static uint64_t idle_messages(unsigned groups)
 {
     start_quiescent_cluster(NODES, groups);
-    uint64_t before = SUM(messages_sent);
+    uint64_t before = SUM(peers.counts.messages_sent);
     run_ms(10000);
     assert_true(all_quiescent(NULL));
-    return SUM(messages_sent) - before;
+    return SUM(peers.counts.messages_sent) - before;
 }
 
 static void test_idle_cluster_with_more_groups_sends_no_more_messages(void **state)
@@ -146,7 +146,7 @@ static void test_quiescent_followers_stay_in_sync_and_readable(void **state)
 static void test_proposal_to_quiescent_group_commits_without_waiting_for_tick(void **state)
 {
     (void)state;
-    uint64_t acked = cluster->acked, elections = SUM(elections_begun);
+    uint64_t acked = cluster->acked, elections = SUM(counts.elections_begun);
     run_ms(PATIENCE_MS);
     assert_true(cluster_propose(cluster, &cluster->nodes[leader], 0, 100));
     run_ms(HEARTBEAT_MS / 10);
@@ -156,7 +156,7 @@ static void test_proposal_to_quiescent_group_commits_without_waiting_for_tick(vo
     assert_int_equal(raft_group_in_sync_count(replica(leader)), NODES);
     await_quiescence();
     assert_true(simulated_is_settled(&simulated));
-    assert_int_equal(SUM(elections_begun), elections);
+    assert_int_equal(SUM(counts.elections_begun), elections);
 }
 
 static void on_read(struct read_index_req *req, int status)
@@ -351,7 +351,7 @@ static void test_follower_cut_off_in_one_direction_deposes_no_leader(void **stat
 static void test_short_freeze_of_all_nodes_wakes_no_group(void **state)
 {
     (void)state;
-    uint64_t quiescences = SUM(quiescences);
+    uint64_t quiescences = SUM(counts.quiescences);
     for (unsigned i = 0; i < NODES; i++)
         sim_host_freeze(simulated.hosts[i]);
     run_ms(4 * TIMEOUT_MS);
@@ -359,7 +359,7 @@ static void test_short_freeze_of_all_nodes_wakes_no_group(void **state)
         sim_host_thaw(simulated.hosts[i]);
     run_ms(PATIENCE_MS);
     assert_true(all_quiescent(NULL));
-    assert_int_equal(SUM(quiescences), quiescences);
+    assert_int_equal(SUM(counts.quiescences), quiescences);
 }
 
 static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **state)
@@ -368,7 +368,7 @@ static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **
     enum { GROUPS = 300 };
     start_quiescent_cluster(NODES, GROUPS);
     run_ms(PATIENCE_MS);
-    uint64_t won = SUM(elections_won), led = 0;
+    uint64_t won = SUM(counts.elections_won), led = 0;
     for (unsigned i = 0; i < GROUPS; i++)
         led += cluster_leader(cluster, i) == &cluster->nodes[leader];
     sim_host_freeze(simulated.hosts[leader]);
@@ -378,7 +378,7 @@ static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **
     sim_host_thaw(simulated.hosts[leader]);
     run_ms(FAILOVER_MS);
     await_quiescence();
-    assert_int_equal(SUM(elections_won) - won, led);
+    assert_int_equal(SUM(counts.elections_won) - won, led);
 }
 
 /* With random timeouts, some of so many groups would split their votes several times in a row. */

@@ -162,7 +162,7 @@ static void test_minority_that_cannot_hear_leader_holds_no_election(void **state
     sim_link_cut(host(0), host(1));
     sim_link_cut(host(0), host(2));
     run_busy(5000);
-    assert_true(cluster->nodes[(leader + 1) % 5].consensus->counts.verdicts > 0);
+    assert_true(cluster->nodes[(leader + 1) % 5].consensus->peers.counts.verdicts > 0);
     assert_false(has_held_election());
 }
 
@@ -271,7 +271,7 @@ static void test_heartbeats_behind_large_frame_are_no_silence(void **state)
     assert_true(cluster_propose(cluster, &cluster->nodes[leader], 0, 4 << 20));
     sim_run_for(simulated.sim, 2000ull * MS);
     for (unsigned i = 0; i < cluster->n; i++)
-        assert_int_equal(cluster->nodes[i].consensus->counts.suspicions, 0);
+        assert_int_equal(cluster->nodes[i].consensus->peers.counts.suspicions, 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)

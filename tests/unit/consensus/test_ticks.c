@@ -34,7 +34,7 @@ static struct raft_group *leader(void)
 static void test_idle_group_sends_heartbeats_half_as_often(void **state)
 {
     (void)state;
-    const uint64_t *sent = &cluster_leader(cluster, 0)->consensus->counts.messages_sent;
+    const uint64_t *sent = &cluster_leader(cluster, 0)->consensus->peers.counts.messages_sent;
     uint64_t before = *sent, term = raft_group_term(leader());
     uint64_t heartbeats = (NODES - 1) * IDLE_MS / cluster->heartbeat_ms;
     sim_run_for(simulated.sim, (uint64_t)IDLE_MS * MS);
@@ -48,7 +48,7 @@ static void test_appends_within_two_intervals_replace_heartbeats(void **state)
     enum { APPENDS = 40 };
     (void)state;
     struct consensus *c = cluster_leader(cluster, 0)->consensus;
-    uint64_t before = c->counts.messages_sent, began_ms = env_now_ms(c->options.env);
+    uint64_t before = c->peers.counts.messages_sent, began_ms = env_now_ms(c->options.env);
     for (unsigned i = 0; i < APPENDS; i++) {
         struct raft_group *g = leader();
         uint64_t next_ms = env_now_ms(c->options.env) + cluster->heartbeat_ms * 7 / 4;
@@ -57,7 +57,7 @@ static void test_appends_within_two_intervals_replace_heartbeats(void **state)
         assert_ptr_equal(leader(), g);
     }
     uint64_t node_heartbeats = (env_now_ms(c->options.env) - began_ms) / cluster->heartbeat_ms;
-    uint64_t messages = (c->counts.messages_sent - before) / (NODES - 1) - node_heartbeats;
+    uint64_t messages = (c->peers.counts.messages_sent - before) / (NODES - 1) - node_heartbeats;
     /* The tick for the leader's check of its majority may still send a heartbeat. */
     assert_in_range(messages, APPENDS / 2, APPENDS + APPENDS / 4);
 }

@@ -36,7 +36,7 @@ static int set_up(void **state)
     consensus.options.env = &env;
     consensus.options.guards = GUARD_ALL;
     consensus.options.node_id = 1;
-    raft_clock_init(&consensus);
+    raft_peers_init(&consensus.peers, &(struct raft_peers_options){.env = &env});
     group.consensus = &consensus;
     group.running = true;
     group.libraft = &instance;

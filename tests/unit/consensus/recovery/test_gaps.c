@@ -149,7 +149,7 @@ static void assert_recovers(unsigned node)
         assert_int_equal(log_end_offset(group(node)->log),
                          log_end_offset(group(simulated_leader(&simulated))->log));
         assert_false(simulated_is_corrupt(&simulated, node));
-        assert_int_equal(group(node)->consensus->counts.messages_corrupt, 0);
+        assert_int_equal(group(node)->consensus->peers.counts.messages_corrupt, 0);
         restart(node);
     }
 }

@@ -43,12 +43,12 @@ static int set_up(void **state)
 static bool deliver(unsigned to, struct frame frame, const struct bytes *header)
 {
     struct consensus *c = cluster->nodes[to].consensus;
-    uint64_t rejected = c->counts.messages_corrupt;
+    uint64_t rejected = c->peers.counts.messages_corrupt;
     frame.head.header_length = (uint32_t)header->size;
     frame.header = header->data;
     struct rpc_peer *from = peer_find(c->rpc, (to == leader ? follower : leader) + 1);
     rpc_dispatch(from, from->session, &frame);
-    return c->counts.messages_corrupt > rejected;
+    return c->peers.counts.messages_corrupt > rejected;
 }
 
 static bool deliver_packed(unsigned to, struct frame frame, const ProtobufCMessage *message)
@@ -315,7 +315,7 @@ static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
 static bool awaits_range(void *data)
 {
     (void)data;
-    return !list_empty(&cluster->nodes[follower].consensus->pulls);
+    return !list_empty(&cluster->nodes[follower].consensus->peers.pulls);
 }
 
 /* Responds to the follower's next catch-up request before the leader does. */
