@@ -5,6 +5,7 @@
 #ifndef SCHEMA_FORMAT_H
 #define SCHEMA_FORMAT_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -30,12 +31,22 @@ struct schema_source {
 struct schema_problem {
     char path[256];   /* The offending field, such as "$.lines[2].quantity". */
     const char *rule; /* For incompatibility, a constant such as "READER_FIELD_MISSING_DEFAULT_VALUE". */
-    char message[256];
     /* Set if an Avro reader has no counterpart for a type of the writer: that type's name, which points into
      * the writer's schema. Otherwise NULL. */
     const char *unreadable_type;
     bool has_other_root_kind; /* The two Avro schemas differ at the top, such as a record and a map. */
+    struct error error;       /* The code is ERR_INCOMPATIBLE_SCHEMA for a broken rule. */
 };
+
+/* Leaves the problem without a path, a rule and an error. Unlike zeroing, it is cheap enough for each record.
+ */
+static inline void schema_problem_clear(struct schema_problem *problem)
+{
+    problem->path[0] = '\0';
+    problem->rule = problem->unreadable_type = NULL;
+    problem->has_other_root_kind = false;
+    error_clear(&problem->error);
+}
 
 /* The limit and the error of a call. Several calls may share the limit. */
 struct schema_work {
@@ -45,6 +56,13 @@ struct schema_work {
     bool ignores_record_names;     /* A comparison matches Avro records by their fields, except in unions. */
     struct schema_problem problem; /* Set after a failure. */
 };
+
+static inline void schema_work_init(struct schema_work *work, int64_t steps)
+{
+    work->steps_left = steps;
+    work->ignores_record_names = false;
+    schema_problem_clear(&work->problem);
+}
 
 /* The functions return 0, ERR_INVALID_ARGUMENT, ERR_UNSUPPORTED or ERR_TOO_LARGE. They append to `out`, and
  * leave it unchanged if they fail. A payload is what follows the schema id in Confluent's wire format, so for

@@ -303,7 +303,12 @@ static bool try_wrapped(struct avro_walk *w, struct search *s, json_t *value)
 
 static bool encode_union(struct avro_walk *w, const struct avro_type *type, json_t *value, bool is_default)
 {
-    struct search s = {.type = type, .is_default = is_default};
+    struct search s; /* Zeroing its problem would take longer than encoding most values. */
+    s.type = type;
+    s.is_default = is_default;
+    s.has_problem = false;
+    s.problem_depth = 0;
+
     /* The form that the decoder writes comes first, because a wrapper can also be a valid map. */
     if (type->is_ambiguous ? try_wrapped(w, &s, value) || try_plain(w, &s, value)
                            : try_plain(w, &s, value) || try_wrapped(w, &s, value))

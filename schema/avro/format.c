@@ -47,7 +47,7 @@ static void print(const void *compiled, struct bytes *out)
 static const struct schema_problem *flaw(const void *compiled)
 {
     const struct avro_schema *schema = compiled;
-    return schema->flaw.message[0] != '\0' ? &schema->flaw : NULL;
+    return schema->flaw.error.code != 0 ? &schema->flaw : NULL;
 }
 
 static const struct avro_type *root_of(const struct avro_schema *schema)

@@ -67,7 +67,7 @@ static bool tolerate(struct parser *p)
 {
     if (p->walk->status != ERR_INVALID_ARGUMENT)
         return false;
-    if (p->schema->flaw.message[0] == '\0')
+    if (p->schema->flaw.error.code == 0)
         p->schema->flaw = p->walk->work->problem;
     p->walk->status = 0;
     return true;
@@ -316,8 +316,9 @@ static bool check_default(struct parser *p, const struct avro_type *type, json_t
     struct avro_walk *w = p->walk;
     if (value == NULL || avro_encode(w, type, value, true))
         return true;
-    const struct schema_problem cause = w->work->problem;
-    avro_fail(w, w->status, "the default is invalid: %s", cause.message);
+    struct error cause;
+    error_copy(&cause, &w->work->problem.error);
+    avro_fail(w, w->status, "the default is invalid: %s", error_describe(&cause));
     return tolerate(p);
 }
 
@@ -355,7 +356,7 @@ static bool parse_source(struct parser *p, const struct schema_source *source)
         return avro_fail(p->walk, ERR_TOO_LARGE, "the schema is larger than %d bytes", SCHEMA_TEXT_MAX);
     if (!reserve(p, json_text_memory(source->text, source->size)))
         return false;
-    p->schema->flaw = (struct schema_problem){0};
+    schema_problem_clear(&p->schema->flaw);
     size_t checked = p->schema->imported_count = json_object_size(p->named_indexes);
     json_t *json = avro_load_json(p->walk, source->text, source->size, 0);
     struct avro_type *root = json != NULL && keep(p, json) ? parse_type(p, json, NULL) : NULL;

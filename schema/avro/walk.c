@@ -47,15 +47,16 @@ bool avro_fail(struct avro_walk *w, int status, const char *format, ...)
 {
     struct schema_problem *problem = &w->work->problem;
     va_list arguments;
+    schema_problem_clear(problem);
     va_start(arguments, format);
-    vsnprintf(problem->message, sizeof problem->message, format, arguments);
+    error_vset(&problem->error, status != 0 ? status : ERR_INCOMPATIBLE_SCHEMA, format, arguments);
     va_end(arguments);
+    problem->error.may_quote_message = true;
+
     format_path(w, problem->path, sizeof problem->path);
-    sanitize(problem->message);
+    sanitize(problem->error.message);
     sanitize(problem->path);
-    problem->rule = NULL;
-    problem->unreadable_type = NULL;
-    problem->has_other_root_kind = false;
+
     /* The search for a union's branch continues after a failure, so failures must count as work. */
     w->work->steps_left -= PROBLEM_STEPS + (int64_t)w->depth;
     w->problem_depth = w->depth;

@@ -77,7 +77,7 @@ __attribute__((format(printf, 3, 4))) static bool broken(struct place at, const 
     struct schema_problem problem;
     va_list arguments;
     va_start(arguments, format);
-    jschema_describe(&problem, at.path, format, arguments);
+    jschema_describe(&problem, ERR_INCOMPATIBLE_SCHEMA, at.path, format, arguments);
     va_end(arguments);
     problem.rule = rule;
     at.c->report_count++;

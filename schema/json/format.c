@@ -42,7 +42,7 @@ static void print(const void *compiled, struct bytes *out)
 
 static bool is_enforced(const struct jschema *schema)
 {
-    return schema->unenforced.message[0] == '\0';
+    return schema->unenforced.error.code == 0;
 }
 
 /* Parses a payload, and validates it if that is possible. */

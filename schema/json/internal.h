@@ -121,8 +121,8 @@ struct jschema_path {
 
 /* Returns `pointer`, the result of an allocation. Aborts if it is NULL, like struct bytes. */
 void *jschema_allocated(void *pointer);
-void jschema_describe(struct schema_problem *problem, const struct jschema_path *path, const char *format,
-                      va_list arguments);
+void jschema_describe(struct schema_problem *problem, int code, const struct jschema_path *path,
+                      const char *format, va_list arguments);
 /* Records an error and returns false. */
 __attribute__((format(printf, 4, 5))) bool
 jschema_fail(struct jschema_task *task, int status, const struct jschema_path *path, const char *format, ...);

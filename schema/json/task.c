@@ -36,16 +36,14 @@ static void print_path(const struct jschema_path *path, char *out, size_t capaci
         snprintf(out + used, left, "[%zu]", path->index);
 }
 
-void jschema_describe(struct schema_problem *problem, const struct jschema_path *path, const char *format,
-                      va_list arguments)
+void jschema_describe(struct schema_problem *problem, int code, const struct jschema_path *path,
+                      const char *format, va_list arguments)
 {
-    problem->rule = NULL;
-    problem->unreadable_type = NULL;
-    problem->has_other_root_kind = false;
+    schema_problem_clear(problem);
     print_path(path, problem->path, sizeof problem->path);
     end_at_character(problem->path, sizeof problem->path);
-    vsnprintf(problem->message, sizeof problem->message, format, arguments);
-    end_at_character(problem->message, sizeof problem->message);
+    error_vset(&problem->error, code, format, arguments);
+    problem->error.may_quote_message = true;
 }
 
 bool jschema_fail(struct jschema_task *task, int status, const struct jschema_path *path, const char *format,
@@ -56,7 +54,7 @@ bool jschema_fail(struct jschema_task *task, int status, const struct jschema_pa
     task->status = status;
     va_list arguments;
     va_start(arguments, format);
-    jschema_describe(&task->work->problem, path, format, arguments);
+    jschema_describe(&task->work->problem, status, path, format, arguments);
     va_end(arguments);
     return false;
 }
@@ -64,11 +62,11 @@ bool jschema_fail(struct jschema_task *task, int status, const struct jschema_pa
 void jschema_note_unenforced(struct jschema_task *task, const struct jschema_path *path, const char *format,
                              ...)
 {
-    if (task->unenforced->message[0] != '\0')
+    if (task->unenforced->error.code != 0)
         return;
     va_list arguments;
     va_start(arguments, format);
-    jschema_describe(task->unenforced, path, format, arguments);
+    jschema_describe(task->unenforced, ERR_UNSUPPORTED, path, format, arguments);
     va_end(arguments);
 }
 

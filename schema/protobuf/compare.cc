@@ -81,7 +81,8 @@ class Comparison
     void violate(const char *rule, const std::string &name, const std::string &message)
     {
         spend(work, STEPS_PER_REPORT);
-        schema_problem problem = make_problem(name.empty() ? "$" : "$." + name, rule, message);
+        schema_problem problem =
+            make_problem(ERR_INCOMPATIBLE_SCHEMA, name.empty() ? "$" : "$." + name, rule, message);
         report(data, &problem);
     }
 

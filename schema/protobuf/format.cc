@@ -2,6 +2,7 @@
 #include "proto/bytes.h"
 #include "schema/protobuf/type_name.h"
 #include "schema/protobuf/wire.h"
+#include <cstring>
 
 namespace flotilla::protobuf
 {
@@ -25,7 +26,7 @@ void Path::fail(const std::string &message, int code) const
     throw Failure{code, text(), message};
 }
 
-schema_problem make_problem(const std::string &path, const char *rule, const std::string &message)
+schema_problem make_problem(int code, const std::string &path, const char *rule, const std::string &message)
 {
     /* The texts quote untrusted input and end up in JSON, so they stop before any invalid UTF-8. */
     auto copy = [](std::string_view text, auto &to) {
@@ -34,7 +35,9 @@ schema_problem make_problem(const std::string &path, const char *rule, const std
     schema_problem problem{};
     copy(path, problem.path);
     problem.rule = rule;
-    copy(message, problem.message);
+    problem.error.code = code;
+    problem.error.may_quote_message = true;
+    copy(message, problem.error.message);
     return problem;
 }
 
@@ -47,13 +50,15 @@ template <typename Body> int guarded(schema_work *work, Body body) noexcept
         body();
         return 0;
     } catch (const Failure &failure) {
-        work->problem = make_problem(failure.path, nullptr, failure.message);
+        work->problem = make_problem(failure.code, failure.path, nullptr, failure.message);
         return failure.code;
     } catch (const std::bad_alloc &) {
-        work->problem = {"$", nullptr, "out of memory", nullptr, false};
+        schema_problem_clear(&work->problem);
+        strcpy(work->problem.path, "$");
+        error_set(&work->problem.error, ERR_TOO_LARGE, "out of memory");
         return ERR_TOO_LARGE;
     } catch (const std::exception &exception) { /* libprotobuf throws if one of its assertions fails. */
-        work->problem = make_problem("$", nullptr, exception.what());
+        work->problem = make_problem(ERR_INVALID_ARGUMENT, "$", nullptr, exception.what());
         return ERR_INVALID_ARGUMENT;
     }
 }

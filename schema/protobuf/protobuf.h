@@ -59,7 +59,7 @@ inline void spend(schema_work &work, size_t steps, const Path &path = {})
         path.fail("the operation exceeds its limit on work", ERR_TOO_LARGE);
 }
 
-schema_problem make_problem(const std::string &path, const char *rule, const std::string &message);
+schema_problem make_problem(int code, const std::string &path, const char *rule, const std::string &message);
 
 std::unique_ptr<Schema> compile(const schema_source *sources, size_t count, schema_work &work);
 std::string print(const pb::FileDescriptor &file);

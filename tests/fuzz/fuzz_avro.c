@@ -65,7 +65,7 @@ static int check_payload(const void *schema, const void *payload, size_t size)
     struct schema_work *work = WORK;
     if (status == 0 && schema_avro.from_json(schema, NULL, (char *)json.data, json.size, &again, work) ==
                            ERR_INVALID_ARGUMENT)
-        ASSERT(is_only_valid_in_binary(work->problem.message) || has_decimal(schema));
+        ASSERT(is_only_valid_in_binary(work->problem.error.message) || has_decimal(schema));
     bytes_close(&json);
     bytes_close(&again);
     return status;

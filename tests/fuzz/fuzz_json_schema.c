@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (schema_json.from_json(schema, NULL, (const char *)rest, rest_size, &out, work) == 0)
         ASSERT(schema_json.validate(copy, out.data, out.size, WORK) == 0);
     else
-        ASSERT(out.size == 0 && work->problem.path[0] == '$' && work->problem.message[0] != '\0');
+        ASSERT(out.size == 0 && work->problem.path[0] == '$' && work->problem.error.message[0] != '\0');
     bytes_close(&out);
     schema_json.destroy(copy);
     schema_json.destroy(schema);

@@ -103,14 +103,15 @@ static int compile(struct codec *c, const struct flotilla_schema_version *v, str
                    char *error, size_t error_size)
 {
     struct resolution r = {0};
-    struct schema_work work = {.steps_left = STEPS, .problem.message = "unknown format"};
+    struct schema_work work = {.steps_left = STEPS,
+                               .problem.error = {ERR_INVALID_ARGUMENT, .message = "unknown format"}};
     *out = (struct compiled){.id = v->id, .format = find_format(v->schema->format)};
     snprintf(out->label, sizeof(out->label), "%s version %" PRId32, v->subject, v->version);
     int status = resolve(c, &r, "", v->schema, error, error_size);
     if (status == 0 &&
         (out->format == NULL || out->format->compile(r.sources, r.source_count, &out->schema, &work) != 0)) {
         snprintf(error, error_size, "cannot compile %s: %s; use a tool as new as the cluster", out->label,
-                 work.problem.message);
+                 error_describe(&work.problem.error));
         status = FLOTILLA_ERR_INVALID_SCHEMA;
     }
     out->text_bytes = status == 0 ? r.text_bytes : 0;
@@ -128,7 +129,8 @@ static void compiled_close(struct compiled *compiled)
 static int reject(const struct compiled *compiled, const struct schema_problem *problem, char *error,
                   size_t error_size)
 {
-    snprintf(error, error_size, "%s: %s (%s)", problem->path, problem->message, compiled->label);
+    snprintf(error, error_size, "%s: %s (%s)", problem->path, error_describe(&problem->error),
+             compiled->label);
     return CODEC_ERR_CONTENT;
 }
 
@@ -240,13 +242,14 @@ static int32_t cut_version(char *name)
 static int check_type(struct encoder *e, char *error, size_t error_size)
 {
     /* Without steps, the conversion looks up the type and then ends with ERR_TOO_LARGE. */
-    struct schema_work work = {.problem.message = "only a Protobuf schema has message types"};
+    struct schema_work work = {
+        .problem.error = {ERR_INVALID_ARGUMENT, .message = "only a Protobuf schema has message types"}};
     if (e->compiled.format == &schema_protobuf
             ? schema_protobuf.from_json(e->compiled.schema, e->type, "", 0, &e->output, &work) ==
                   FLOTILLA_ERR_TOO_LARGE
             : e->type == NULL)
         return 0;
-    snprintf(error, error_size, "%s: %s", e->compiled.label, work.problem.message);
+    snprintf(error, error_size, "%s: %s", e->compiled.label, error_describe(&work.problem.error));
     return FLOTILLA_ERR_INVALID_ARGUMENT;
 }
 

@@ -46,8 +46,9 @@ static int compile_job(struct schema_op *op)
                                         : format->flaw != NULL ? format->flaw(compiled)
                                                                : NULL;
     if (flaw != NULL)
-        a->flaw = schema_op_print(op, "invalid %s schema%s%s: %s", format->name,
-                                  flaw->path[0] != '\0' ? " at " : "", flaw->path, flaw->message);
+        a->flaw =
+            schema_op_print(op, "invalid %s schema%s%s: %s", format->name,
+                            flaw->path[0] != '\0' ? " at " : "", flaw->path, error_describe(&flaw->error));
     if (compiled != NULL)
         format->print(compiled, &a->text);
     else if (is_text(&a->change.schema))
@@ -72,7 +73,7 @@ static void add_problem(struct schema_op *op, const struct schema_problem *probl
     if (a->result.problem_count < SCHEMA_PROBLEMS_MAX)
         a->problems[a->result.problem_count++] =
             schema_op_print(op, "%s at %s: %s (not %s with version %d)", problem->rule, problem->path,
-                            problem->message, relation, a->compared_version);
+                            error_describe(&problem->error), relation, a->compared_version);
 }
 
 static void report_backward(void *data, const struct schema_problem *problem)
@@ -99,7 +100,7 @@ static int compare_job(struct schema_op *op)
     if (status == 0 || a->result.problem_count > 0)
         return 0;
     return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "cannot compare the schema with version %d: %s%s",
-                          a->compared_version, a->work.problem.message,
+                          a->compared_version, error_describe(&a->work.problem.error),
                           stored == NULL ? "; delete that version, or set the compatibility to NONE" : "");
 }
 
@@ -148,7 +149,9 @@ static const struct schema_version *next_version(struct schema_op *op)
 static int compare_next(struct schema_op *op)
 {
     static const struct schema_problem other_type = {
-        .path = "$", .rule = "SCHEMA_TYPE_CHANGED", .message = "the formats differ"};
+        .path = "$",
+        .rule = "SCHEMA_TYPE_CHANGED",
+        .error = {ERR_INCOMPATIBLE_SCHEMA, .message = "the formats differ"}};
     struct schema_attempt *a = &op->attempt;
     const struct metadata *m = schema_op_metadata(op);
     if (metadata_schema_revision(m, op->request.subject) != a->change.revision)

@@ -2,12 +2,12 @@
  *
  * A page is sorted into runs of items with the same schema. Each run takes one lookup on the event loop and
  * one job on a worker thread, so a page holds one compiled schema at a time, and can end between two runs. */
+#include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/decode_pool.h"
 #include "node/service/metadata_view.h"
-#include "node/service/schemas/decoder.h"
 #include "node/service/schemas/operation.h"
 #include "node/session/authorize.h"
 #include "node/session/pools.h"
@@ -93,8 +93,9 @@ static void fail_run(struct decoder_page *p, const char *reason)
 
 static const char *explain(struct decoder_page *p, const char *context, const struct schema_problem *problem)
 {
-    char text[2 * sizeof(*problem)];
-    snprintf(text, sizeof(text), "%s%s%s", context, context[0] != '\0' ? ": " : "", problem->message);
+    char text[sizeof(*problem)];
+    snprintf(text, sizeof(text), "%s%s%s", context, context[0] != '\0' ? ": " : "",
+             error_describe(&problem->error));
     return keep_text(p, text, strlen(text));
 }
 
@@ -111,7 +112,8 @@ static const char *convert(struct decoder_page *p, const void *schema, struct de
         return "its JSON needs more memory than memory-bytes allows; read it with the flotilla command";
     int64_t own_steps = MIN(ITEM_STEPS + ITEM_STEPS_PER_BYTE * (int64_t)item->size, PAGE_STEPS);
     int64_t steps = MIN(own_steps, p->steps_left);
-    struct schema_work work = {.steps_left = steps};
+    struct schema_work work;
+    schema_work_init(&work, steps);
     int status = p->format->to_json(schema, item->data + SCHEMA_PREFIX_SIZE, item->size - SCHEMA_PREFIX_SIZE,
                                     json, &work);
     p->steps_left -= steps - MAX(work.steps_left, 0);

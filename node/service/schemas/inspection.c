@@ -4,6 +4,7 @@
 #include "proto/error.h"
 #include "proto/record.h"
 #include "proto/util/memory.h"
+#include "proto/util/utf8.h"
 #include "schema/json_text.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -22,7 +23,7 @@ enum {
     STEPS_PER_BYTE = 32,
     PARSED_BYTES_MIN = 1 << 20, /* What a parsed payload may always take beyond its text. */
     STEPS_MAX = 200 * 1000 * 1000,
-    MESSAGE_SIZE = 1024, /* Holds a subject, a path and a problem of the largest sizes. */
+    MESSAGE_SIZE = 1024, /* Holds a subject, a path and at least 256 bytes of a problem. */
 };
 
 struct schema_slot {
@@ -78,6 +79,8 @@ __attribute__((format(printf, 4, 5))) static void reject(struct inspection *in, 
     va_start(arguments, format);
     vsnprintf(rest, sizeof message - (size_t)(rest - message), format, arguments);
     va_end(arguments);
+
+    message[utf8_span(message, strlen(message))] = '\0'; /* Truncation may have split a character. */
     add_error(in, d->index, status, message);
 }
 
@@ -101,17 +104,17 @@ static void reject_without_schema(struct inspection *in, const struct datum *d, 
 static int validate(struct inspection *in, enum schema_type type, struct schema_unit *unit,
                     const void *payload, size_t size, struct schema_work *work)
 {
-    if (unit == NULL) {
-        work->problem = (struct schema_problem){.message = "the schema's references exceed the limits"};
-        return ERR_INVALID_SCHEMA;
-    }
+    if (unit == NULL)
+        return error_set(&work->problem.error, ERR_INVALID_SCHEMA,
+                         "the schema's references exceed the limits");
     if (type == SCHEMA_JSON &&
         json_text_exceeds(payload, size, MAX(in->parsed_bytes_max, size + PARSED_BYTES_MIN))) {
-        work->problem =
-            (struct schema_problem){.message = "the JSON needs too much memory; send fewer values at a time, "
-                                               "raise memory-bytes or lower cores"};
-        return ERR_TOO_LARGE;
+        schema_problem_clear(&work->problem);
+        return error_set(
+            &work->problem.error, ERR_TOO_LARGE,
+            "the JSON needs too much memory; send fewer values at a time, raise memory-bytes or lower cores");
     }
+
     const void *compiled = schema_unit_compile(unit, &work->problem);
     if (compiled == NULL)
         return ERR_INVALID_SCHEMA;
@@ -133,7 +136,9 @@ static void check_payload(struct inspection *in, const struct datum *d, const st
     slot->is_used = true;
     if (slot->state == SLOT_IDLE)
         slot->state = SLOT_WANTED;
-    struct schema_work work = {0};
+
+    struct schema_work work;
+    schema_work_init(&work, 0);
     /* The size of a schema is known only after its compilation, so inspection_load may obtain too many. */
     if (slot->state == SLOT_LOADED && in->active_bytes < PASS_BYTES) {
         slot->state = SLOT_ACTIVE;
@@ -149,7 +154,7 @@ static void check_payload(struct inspection *in, const struct datum *d, const st
                "%s version %d of subject %s: %s: %s",
                status == ERR_INVALID_ARGUMENT ? "does not match" : "cannot be checked against",
                allowed->version, rule->subject, work.problem.path[0] != '\0' ? work.problem.path : "$",
-               work.problem.message);
+               error_describe(&work.problem.error));
 }
 
 static void check_datum(struct inspection *in, const struct datum *d)

@@ -14,7 +14,8 @@ static int serialize_job(struct schema_op *op)
     struct schema_problem problem;
     const void *compiled = schema_unit_compile(a->stored, &problem);
     if (compiled == NULL)
-        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "cannot serialize the schema: %s", problem.message);
+        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "cannot serialize the schema: %s",
+                              error_describe(&problem.error));
     schema_format_of(a->change.schema.type)->print_serialized(compiled, &a->serialized);
     return 0;
 }

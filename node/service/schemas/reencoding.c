@@ -1,7 +1,7 @@
 /* Implements reencoding.h. */
+#include "node/service/schemas/reencoding.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
-#include "node/service/schemas/reencoding.h"
 #include "proto/contract.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -40,7 +40,8 @@ static void encode(struct decode_job *job)
     error_clear(&r->failure);
     if (status != 0)
         error_set(&r->failure, status == ERR_TOO_LARGE ? status : ERR_INVALID_ARGUMENT, "%s%s%s",
-                  work.problem.path, work.problem.path[0] != '\0' ? ": " : "", work.problem.message);
+                  work.problem.path, work.problem.path[0] != '\0' ? ": " : "",
+                  error_describe(&work.problem.error));
 }
 
 static void on_encoded(struct decode_job *job)

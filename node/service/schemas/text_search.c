@@ -91,7 +91,8 @@ static const char *decode(struct text_search *s, const unsigned char *data, size
     if (known->unit == NULL)
         return known->warning;
     int64_t steps = MIN(ITEM_STEPS + ITEM_STEPS_PER_BYTE * (int64_t)size, s->steps_left);
-    struct schema_work work = {.steps_left = steps};
+    struct schema_work work;
+    schema_work_init(&work, steps);
     const void *schema = schema_unit_compile(known->unit, &work.problem);
     if (schema == NULL)
         return UNDECODED("their schema cannot be compiled");

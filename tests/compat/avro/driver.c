@@ -10,7 +10,7 @@ static struct schema_work work = {.steps_left = INT64_MAX};
 static void check(int status)
 {
     if (status != 0)
-        errx(1, "%s: %s", work.problem.path, work.problem.message);
+        errx(1, "%s: %s", work.problem.path, work.problem.error.message);
 }
 
 static void receive(struct bytes *part)

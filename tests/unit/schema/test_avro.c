@@ -59,7 +59,7 @@ static void *compile(const char *text)
 {
     void *schema;
     if (try_compile(RECORD("other.Imported", FIELD("id", "'int'")), text, &schema) != 0)
-        fail_msg("%s: %s", text, work.problem.message);
+        fail_msg("%s: %s", text, work.problem.error.message);
     return schema;
 }
 
@@ -77,14 +77,14 @@ static void assert_invalid(int status, const char *path, const char *words)
 {
     assert_int_equal(status, ERR_INVALID_ARGUMENT);
     assert_string_equal(work.problem.path, path);
-    if (strstr(work.problem.message, words) == NULL)
-        fail_msg("\"%s\" lacks \"%s\"", work.problem.message, words);
+    if (strstr(work.problem.error.message, words) == NULL)
+        fail_msg("\"%s\" lacks \"%s\"", work.problem.error.message, words);
 }
 
 static void assert_limit(int status, const char *words)
 {
     assert_int_equal(status, ERR_TOO_LARGE);
-    assert_non_null(strstr(work.problem.message, words));
+    assert_non_null(strstr(work.problem.error.message, words));
 }
 
 static int parse(const char *text)
@@ -406,7 +406,7 @@ static void test_flawed_schema_still_validates(void **state)
     const char *flawed = RECORD("R", "{'name':'unit-price','type':'int','default':null}");
     void *schema;
     assert_int_equal(compile_leniently("'int'", flawed, &schema), 0);
-    assert_non_null(strstr(schema_avro.flaw(schema)->message, "is not a name"));
+    assert_non_null(strstr(schema_avro.flaw(schema)->error.message, "is not a name"));
     assert_int_equal(schema_avro.validate(schema, "\2", 1, new_work()), 0);
     assert_int_equal(schema_avro.validate(schema, "", 0, new_work()), ERR_INVALID_ARGUMENT);
     schema_avro.destroy(schema);

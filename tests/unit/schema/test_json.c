@@ -48,7 +48,7 @@ static void *compile(const char *text)
 {
     void *schema;
     if (try_compile(text, &schema) != 0)
-        fail_msg("%s: %s", text, work.problem.message);
+        fail_msg("%s: %s", text, work.problem.error.message);
     return schema;
 }
 
@@ -65,9 +65,9 @@ static int validate(const char *text, const char *payload)
 static void expect_values(const char *schema, const char *valid, const char *invalid, const char *path)
 {
     if (validate(schema, valid) != 0 || validate(schema, invalid) != ERR_INVALID_ARGUMENT)
-        fail_msg("%s with %s and %s: %s", schema, valid, invalid, work.problem.message);
+        fail_msg("%s with %s and %s: %s", schema, valid, invalid, work.problem.error.message);
     assert_string_equal(work.problem.path, path);
-    assert_string_not_equal(work.problem.message, "");
+    assert_string_not_equal(work.problem.error.message, "");
 }
 
 static void expect_rejected(const char *text, int status, const char *path)
@@ -110,7 +110,7 @@ static void test_error_names_field_in_pydantic_model(void **state)
                         "'properties':{'lines':{'anyOf':[{'type':'array','items':{'$ref':'#/$defs/"
                         "Line'}},{'type':'null'}]}}}";
     expect_values(order, "{'lines':[{'n':1.0}]}", "{'lines':[{'n':1},{'n':0}]}", "$.lines[1].n");
-    assert_string_equal(work.problem.message, "the value violates \"exclusiveMinimum\": 0");
+    assert_string_equal(work.problem.error.message, "the value violates \"exclusiveMinimum\": 0");
     expect_values(order, "{'lines':null}", "{'lines':[{}]}", "$.lines[0].n");
     expect_values(order, "{}", "{'lines':[{'n':1,'x':1}]}", "$.lines[0].x");
     expect_values(order, "{}", "{'lines':1}", "$.lines");
@@ -264,7 +264,7 @@ static void test_memory_of_parsed_payload_is_limited(void **state)
 {
     (void)state;
     assert_int_equal(validate_repeated("{}", "[", "{},", 600000, "1]"), ERR_TOO_LARGE);
-    assert_non_null(strstr(work.problem.message, "memory"));
+    assert_non_null(strstr(work.problem.error.message, "memory"));
     assert_int_equal(validate_repeated("{}", "\"\\\"", "{},", 600000, "\""), 0);
 }
 
@@ -387,14 +387,14 @@ static size_t run_group(json_t *group, const char *file, struct schema_source *s
     sources[count - 1] = (struct schema_source){NULL, text, strlen(text)};
     void *schema;
     if (schema_json.compile(sources, count, &schema, fresh_work()) != 0)
-        fail_msg("%s: %s", text, work.problem.message);
+        fail_msg("%s: %s", text, work.problem.error.message);
     expect_reports(schema, schema, "");
     for (size_t i = 0; i < json_array_size(cases); i++) {
         char *data = dump(json_object_get(json_array_get(cases, i), "data"));
         int expected =
             json_is_true(json_object_get(json_array_get(cases, i), "valid")) ? 0 : ERR_INVALID_ARGUMENT;
         if (schema_json.validate(schema, data, strlen(data), fresh_work()) != expected)
-            fail_msg("%s with %s: %s", text, data, work.problem.message);
+            fail_msg("%s with %s: %s", text, data, work.problem.error.message);
         free(data);
     }
     schema_json.destroy(schema);

@@ -61,14 +61,15 @@ static void *compile(const char *reference, const char *text)
 {
     void *schema = NULL;
     if (try_compile(reference, text, &schema) != 0)
-        fail_msg("%s: %s", text, work.problem.message);
+        fail_msg("%s: %s", text, work.problem.error.message);
     return schema;
 }
 
 static void assert_problem(const char *path, const char *words)
 {
-    if ((path != NULL && strcmp(work.problem.path, path) != 0) || strstr(work.problem.message, words) == NULL)
-        fail_msg("expected \"%s\", got %s: %s", words, work.problem.path, work.problem.message);
+    if ((path != NULL && strcmp(work.problem.path, path) != 0) ||
+        strstr(work.problem.error.message, words) == NULL)
+        fail_msg("expected \"%s\", got %s: %s", words, work.problem.path, work.problem.error.message);
     assert_int_equal(out.size, 0);
 }
 
