@@ -142,6 +142,9 @@ static void journal_encode_flush(struct journal *j)
         journal_encode_file(j);
         return;
     }
+
+    /* An append writes the last page again, over frames that are durable. */
+    ASSERT(j->last_page.size == j->position % FILE_PAGE_BYTES);
     journal_frame_encode(&j->flush.image, j->id, j->next_frame_number, &j->flushing);
     j->flush.frames = 1;
 }
@@ -236,6 +239,9 @@ static void journal_flush_succeeded(struct journal *j)
     if (j->no_space)
         LOG(j->options.logger, LOG_INFO, "disk space is available again: the journal has resumed", "");
     j->no_space = false;
+
+    /* Flushes run one at a time, and each has a new record. */
+    ASSERT(j->durable < j->flush.sequence && j->position == j->flush.position);
     j->durable = j->flush.sequence;
     j->next_frame_number += j->flush.frames;
     if (j->flush.compacts) {
@@ -441,6 +447,7 @@ void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequenc
 {
     struct list *before = j->waiting.prev;
 
+    ASSERT(sequence <= j->sequence); /* No put has returned a higher one, so the wait might never end. */
     wait->cb = cb;
     wait->sequence = sequence;
     list_init(&wait->node);

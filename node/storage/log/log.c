@@ -45,6 +45,10 @@ struct segment *log_segment_of_offset(const struct log *log, int64_t offset)
 
 void log_add_segment(struct log *log, struct segment *s)
 {
+    const struct segment *previous = log_active(log);
+
+    /* Each segment names its files after its base index, so an empty one must not be followed. */
+    ASSERT(previous == NULL || previous->header.base_index < s->header.base_index);
     list_push(&log->segments, &s->node);
 }
 
@@ -52,6 +56,11 @@ void log_drop_segment(struct segment *s)
 {
     list_remove(&s->node);
     segment_unref(s);
+}
+
+void log_check_progress(const struct log *log)
+{
+    ASSERT(log->written_index <= log->durable_index && log->durable_index < log->end.index);
 }
 
 /* ---- entries ---- */
@@ -238,7 +247,11 @@ static void log_close_start(struct log *log)
     env_task_stop(env, &log->close_task);
     journal_wait_stop(&log->journal_wait);
     log_clear_cursors(log);
+
     log_flush_close(log);
+    ASSERT(log->pending_bytes == 0 && log->wal.logged_memory == 0 && log->wal.file_changes == 0);
+    ASSERT(list_empty(&log->wal.logging) && !log->holes.is_searching);
+
     log_wal_close(log);
     log_cache_account(log->options.cache, &log->cache_user, 0);
     flusher_client_init(&log->flusher_client, log_close_begin);

@@ -1,4 +1,5 @@
 /* Code shared by all file reads: waiting for writes, and handling failed reads. */
+#include "node/base/assert.h"
 #include "node/env/corruption.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
@@ -73,6 +74,7 @@ void log_read_begun(struct log *log)
 
 void log_read_ended(struct log *log)
 {
+    ASSERT(log->reads > 0);
     log->reads--;
     log_close_progress(log);
 }

@@ -227,6 +227,9 @@ static void log_run_flush(struct log *log, enum flush_kind kind)
 {
     struct flush *r = &log->flush;
 
+    /* A direct flush would overtake the operations in a frame. add_record checks the converse. */
+    ASSERT(kind != FLUSH_DIRECT || list_empty(&log->wal.logging));
+
     flusher_hold_file(log->options.flusher, &log->file);
     r->syncs = kind != FLUSH_WRITE_BEHIND || !log->file.is_held;
     r->adds_zeros = kind == FLUSH_DIRECT && log->wal.incarnation == 0;
@@ -374,6 +377,8 @@ static void log_operation_done(struct log *log, struct log_operation *op)
     if (op->is_skipped)
         return;
     if (op->kind == OPERATION_WRITE) {
+        /* A truncation caps the pending writes, so reads never see removed bytes as written. */
+        ASSERT(op->written_end <= op->segment->end.position);
         if (op->written_end > op->segment->written)
             op->segment->written = op->written_end;
         if (op->last_index > log->durable_index)
@@ -386,6 +391,8 @@ static void log_operation_done(struct log *log, struct log_operation *op)
     } else if (op->kind == OPERATION_SEAL) {
         segment_index_release(&op->segment->index, op->position);
     } else if (op->kind == OPERATION_FENCE) {
+        /* The fence invalidates all records, so none may be the only copy of its bytes. */
+        ASSERT(list_empty(&log->wal.logging) && list_empty(&log->wal.logged));
         log_wal_fence(log);
     }
 }
@@ -529,6 +536,8 @@ static void log_flush_done(struct env_work *job)
     log_leave_flusher(log);
     log_update_open_file(log);
     log_take_done(log, r->done, &done);
+    log_check_progress(log);
+
     if (status == 0 && failed == 0 && r->syncs)
         log_wal_note_synced(log);
     if (status == 0 || flush_can_retry(r, status))

@@ -21,10 +21,10 @@ struct log_cursor {
 /* The log's part in the WAL (log_wal.c). */
 struct log_wal {
     struct wal_client client;
-    uint64_t incarnation;   /* 0 if the log has no valid records. */
+    uint64_t incarnation;      /* 0 if the log has no valid records. */
     uint64_t next_incarnation; /* In the journal, but not used yet; or 0. */
-    struct list logging;    /* The operations in the frame that is being written. */
-    struct list logged;     /* The durable writes and the background operations that await a flush. */
+    struct list logging;       /* The operations in the frame that is being written. */
+    struct list logged;        /* The durable writes and the background operations that await a flush. */
     uint64_t logged_memory; /* Of the durable operations that are not written, including those in a flush. */
     unsigned file_changes;  /* How many of those operations belong to rolls, trims and swaps. */
     bool needs_write;
@@ -66,7 +66,7 @@ struct log_holes {
     struct log_patch *patch; /* The running attempt, or NULL. */
     struct env_timer timer;  /* Starts the next. */
     uint64_t attempted_index;
-    bool awaits_close; /* No further attempt starts, because the log must be opened again. */
+    bool awaits_close;           /* No further attempt starts, because the log must be opened again. */
     bool is_reading_behind;      /* See log_read_behind. */
     struct behind_cursor behind; /* Where the last such read has ended. Its index is 0 before the first. */
 };
@@ -173,6 +173,8 @@ struct segment *log_segment_of_index(const struct log *log, uint64_t index);
 struct segment *log_segment_of_offset(const struct log *log, int64_t offset);
 void log_add_segment(struct log *log, struct segment *s); /* Takes over the reference. */
 void log_drop_segment(struct segment *s);
+/* Asserts that written entries are durable, and that no removed entry counts as either. */
+void log_check_progress(const struct log *log);
 void log_fail(struct log *log, int status, const char *action);
 void log_close_progress(struct log *log);
 

@@ -62,7 +62,7 @@ struct log_patch {
     bool ends_at_island;    /* `span` was shortened to it. A read finds the rest of the hole again. */
     bool changes_aborts;    /* A marker is a replacement, so the index may list other aborts than the file. */
     bool stays_unreadable;  /* The written batches cannot be read back. */
-    struct bytes copy;      /* See hole_span.copy_position. */
+    struct bytes copy;      /* The intact copy of the hole's only entry, if its file has one. */
     struct snapshot_end snapshot; /* For the search. */
     struct log_cleaning cleaning;
     uint64_t sequence; /* While closing, that of the journal's record of `cleaning`. */
@@ -79,6 +79,9 @@ static void check_patch(const struct state_machine *m)
     ASSERT(sm_is_any(m, SM_BIT(PATCH_CHECKING) | SM_BIT(PATCH_FETCHING) | SM_BIT(PATCH_CLOSING)) ||
            p->batches.size > 0);
     ASSERT(!sm_is(m, PATCH_CLOSING) || p->is_complete);
+    /* A write in place must not reach the intact batches after the hole, or after its island. */
+    ASSERT(!sm_is(m, PATCH_WRITING) ||
+           p->at.position <= max_u64(p->span.to.position, p->span.island.position));
 }
 
 static const struct sm_type patch_type = SM_TYPE("patch", patch_states, check_patch);
@@ -137,8 +140,15 @@ static void fail(struct log_patch *p)
     finish(p);
 }
 
+/* In any other state, a worker or the journal may still refer to the attempt. */
+static bool is_fetching(const struct log_patch *p)
+{
+    return p != NULL && sm_is(&p->life, PATCH_FETCHING);
+}
+
 void log_patch_abort(struct log *log)
 {
+    ASSERT(is_fetching(log->holes.patch));
     fail(log->holes.patch);
 }
 
@@ -231,6 +241,8 @@ static void on_timer(struct env_timer *timer)
 
     if (hole == NULL || log->status != 0 || log->closing)
         return;
+
+    ASSERT(log->holes.patch == NULL && !log->holes.awaits_close);
     struct log_patch *p = log->holes.patch = memory_alloc(sizeof(*p));
     *p = (struct log_patch){.log = log,
                             .segment = hole->segment != NULL ? segment_ref(hole->segment) : NULL,
@@ -315,7 +327,10 @@ static void write_done(struct env_work *job)
     struct log_patch *p = container_of(job, struct log_patch, job);
     struct log *log = p->log;
 
+    /* No flush has started during the write, because it could have truncated or replaced the file. */
+    ASSERT(log->flush_kind == FLUSH_NONE);
     report_result(p);
+
     /* A failed sync may also have dropped appends to the file, which a later flush would record as synced. */
     if (p->segment->writer.sync_failed || p->stays_unreadable) {
         log_fail(log, p->status, "patch");
@@ -458,7 +473,7 @@ struct log_hole log_patch_needs(const struct log *log)
 const void *log_patch_pending(const struct log *log, uint64_t index, size_t *size)
 {
     const struct log_patch *p = log->holes.patch;
-    bool is_pending = p != NULL && sm_is(&p->life, PATCH_FETCHING) && p->at.index == index;
+    bool is_pending = is_fetching(p) && p->at.index == index;
 
     *size = is_pending ? p->batches.size : 0;
     return is_pending ? p->batches.data : NULL;
@@ -759,6 +774,7 @@ static void search_done(struct env_work *job)
 int log_patch_offer(struct log *log, const struct log_patch_offer *offer)
 {
     struct log_patch *p = log->holes.patch;
+    ASSERT(is_fetching(p));
     const struct log_patch before = *p;
 
     if (hole_of(p) == NULL || p->segment == NULL || p->batches.size > BUFFER_MAX_BYTES) {

@@ -1,5 +1,6 @@
 /* Repeats a log's unsynced bytes in a later frame of the WAL, which frees the old files without a sync
  * (docs/internals/wal.md). To the replay, the result is an ordinary record. */
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
@@ -40,10 +41,14 @@ void log_relog(struct wal_client *client)
                                       .created_ms = first->segment->header.created_ms,
                                       .position = first->position,
                                       .last_index = operation_at(list_last(&log->wal.logged))->last_index};
+    uint64_t position = record.position;
 
     (void)wal_add_record(log->options.wal, client, &record);
     LIST_FOR_EACH (node, &log->wal.logged) {
         const struct log_operation *op = operation_at(node);
+        /* The replay writes a record as one range of its segment. */
+        ASSERT(op->segment == first->segment && op->position == position);
+        position += op->bytes;
         for (unsigned i = 0; i < op->n; i++)
             wal_add_bytes(log->options.wal, op->slices[i].data, op->slices[i].size);
     }

@@ -37,7 +37,8 @@ static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index
     if (status == 0) {
         walker_init(&w, file, &span.from, s->written, log->max_batch_bytes, false);
         int found = walker_seek_index(&w, index);
-        status = found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
+        if (found != 1)
+            status = found == 0 ? ERR_CORRUPT : found;
         *at = w.at;
         walker_close(&w);
         env_file_close(log->options.env, file);
@@ -136,6 +137,8 @@ void log_truncate_suffix(struct log *log, uint64_t index)
     log_drop_removed_holes(log);
     if (log->start_offset > at.offset)
         log->start_offset = at.offset;
+
+    log_check_progress(log);
     log_schedule(log);
 }
 

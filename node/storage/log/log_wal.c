@@ -4,6 +4,7 @@
  * `wal.logged` until a flush writes it to the segment. Background operations take the same way, but
  * have no record. The WAL takes operations only if nothing else is queued, and a direct flush starts only
  * while no frame has any, so all take effect in order. */
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/storage/io_error.h"
 #include "node/storage/log/log_internal.h"
@@ -125,6 +126,11 @@ static bool add_record(struct log *log)
 
     if (first == NULL || !log_journal_ready(log, first))
         return false;
+
+    /* log_run_flush checks the converse. */
+    ASSERT(log->flush_kind != FLUSH_DIRECT);
+    /* The replay would ignore a record without an incarnation. */
+    ASSERT(log->wal.incarnation != 0);
     struct list *added = list_first(&log->operations);
     struct wal_record record = {.raft_group_id = log->options.raft_group_id,
                                 .incarnation = log->wal.incarnation,
@@ -142,9 +148,14 @@ static bool add_record(struct log *log)
         if (op->kind == OPERATION_WRITE)
             record.last_index = op->last_index;
     }
+
     uint64_t frame = wal_add_record(log->options.wal, &log->wal.client, &record);
+    uint64_t position = record.position;
     for (struct list *node = added; node != &log->wal.logging; node = node->next) {
         struct log_operation *op = operation_at(node);
+        /* The replay writes a record as one range of its segment. */
+        ASSERT(op->kind != OPERATION_WRITE || op->position == position);
+        position += op->bytes;
         op->wal_frame = frame;
         /* Preallocation speeds up only frequent syncs, and thousands of logs would fill the disk with it. */
         op->limit = 0;
@@ -176,6 +187,9 @@ static void take_logged(struct log *log, struct list *done)
         move_to_logged(log, op);
         if (op->kind != OPERATION_WRITE)
             continue;
+
+        /* The frame has the only durable copy of these bytes, so its file must stay. */
+        ASSERT(log->wal.client.pinned_frame != 0 && log->wal.client.pinned_frame <= op->wal_frame);
         log->pending_bytes -= op->bytes;
         if (op->last_index > log->durable_index)
             log->durable_index = op->last_index;
@@ -183,6 +197,7 @@ static void take_logged(struct log *log, struct list *done)
             list_push(done, &op->req->node);
         op->req = NULL;
     }
+    log_check_progress(log);
 }
 
 static void requeue_logging(struct log *log)

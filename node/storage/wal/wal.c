@@ -53,6 +53,9 @@ static void destroy(struct wal *w)
 {
     while (!list_empty(&w->orphans))
         wal_drop_orphan(w, LIST_ITEM(list_first(&w->orphans), struct wal_orphan, node));
+    /* All logs have closed, and a failed one has left its pin to an orphan. */
+    ASSERT(!wal_has_pins(w) && w->release.pin_count == 0 && !w->writer.is_running);
+
     env_task_stop(w->options.env, &w->task);
     env_timer_stop(w->options.env, &w->timer);
     env_timer_stop(w->options.env, &w->release.timer);

@@ -2,6 +2,7 @@
  *
  * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
  * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
+#include "node/base/assert.h"
 #include "node/env/core_count.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
@@ -107,10 +108,15 @@ static void on_state_durable(struct journal_wait *wait, int status)
     struct wal *w = container_of(wait, struct wal, files.wait);
 
     w->files.waits = false;
-    if (status != 0)
+    if (status != 0) {
         end_chore(wait, status);
-    else
-        env_work(w->options.env, &w->files.job, run_chore, on_chore_done);
+        return;
+    }
+
+    /* A file is renamed or removed only while the journal excludes it. check_frame has the converse. */
+    ASSERT(w->files.chore_spare == 0 ||
+           w->files.chore_spare < journal_get_wal(w->options.journal).first_file);
+    env_work(w->options.env, &w->files.job, run_chore, on_chore_done);
 }
 
 static void start_chore(struct wal *w, enum wal_chore chore)
@@ -209,6 +215,9 @@ bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *n
 
     if (f->chore == WAL_CHORE_PREPARE || f->next.file == NULL || w->status != 0)
         return false;
+
+    /* Two files in use would otherwise share a slot. */
+    ASSERT(w->state.end_file - w->state.first_file <= f->count_max);
     *next = f->next;
     f->next.file = NULL;
     f->first_frames[(w->state.end_file - 1) % f->count_max] = first_frame;

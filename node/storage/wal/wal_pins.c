@@ -1,4 +1,5 @@
 /* Tracks the oldest frame that each log needs, and requests checkpoints. */
+#include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
@@ -81,9 +82,14 @@ void wal_pins_advance(struct wal *w)
     if (w->writer.frame.file == 0)
         return;
     wal_release_advance(w);
+
+    const uint64_t released_below = w->state.first_frame;
     w->state.first_frame = oldest_frame(&w->pins, w->state.synced_frame + 1);
-    if (!env_sabotaged(w->options.env, SABOTAGE_WAL_FREED_EARLY))
-        w->state.first_frame = oldest_frame(&w->due_pins, w->state.first_frame);
+    if (env_sabotaged(w->options.env, SABOTAGE_WAL_FREED_EARLY))
+        return;
+    w->state.first_frame = oldest_frame(&w->due_pins, w->state.first_frame);
+    /* No log pins a frame whose file may have been reused. */
+    ASSERT(w->state.first_frame >= released_below);
 }
 
 /* ---- fences and orphans ---- */

@@ -246,6 +246,18 @@ static void on_sync_ended(struct env_post *post)
     wal_wake(w);
 }
 
+static void check_frame(const struct wal *w)
+{
+    const struct wal_frame *frame = &w->writer.frame;
+
+    /* Recovery reads only the files that the journal names, and takes a skipped number for a lost frame. */
+    ASSERT(w->state.first_file <= frame->file && frame->file < w->state.end_file);
+    ASSERT(frame->number == w->state.synced_frame + 1);
+    /* The write repeats the last page, and must stay clear of the next core's region. */
+    ASSERT(w->writer.last_page.size == frame->position % FILE_PAGE_BYTES);
+    ASSERT(wal_frame_end(frame) <= w->files.bytes);
+}
+
 static void start_frame(struct wal *w)
 {
     struct wal_writer *writer = &w->writer;
@@ -259,6 +271,8 @@ static void start_frame(struct wal *w)
     if (writer->frame.record_count == 0)
         return;
     wal_release_sweep(w);
+
+    check_frame(w);
     writer->is_running = true;
     /* Checkpoints and reads may occupy all threads of env_work. */
     env_compute(w->options.env, &writer->job, write_frame, on_written);
