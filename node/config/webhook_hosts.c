@@ -88,17 +88,18 @@ static bool matches(const struct entry *e, const struct address *address, uint16
            strcasecmp(address->host + size - entry_size, e->address.host) == 0;
 }
 
-bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict *verdict)
+bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict *verdict, struct error *error)
 {
     struct address address;
     uint16_t default_port;
     *verdict = (struct url_verdict){.needs_public_address = true};
     if (!read_url(url, &address, &default_port)) {
-        snprintf(verdict->reason, sizeof(verdict->reason),
-                 "the URL must have the form http[s]://HOST[:PORT][/PATH], without a user or a fragment; "
-                 "percent-encode special characters in the path");
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the URL must have the form http[s]://HOST[:PORT][/PATH], without a user or a fragment; "
+                  "percent-encode special characters in the path");
         return false;
     }
+
     verdict->port = address.port;
     bool is_allowed = false;
     for (struct entry e; (hosts = read_entry(hosts, &e)) != NULL;) {
@@ -108,8 +109,8 @@ bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict 
         }
     }
     if (!is_allowed)
-        snprintf(verdict->reason, sizeof(verdict->reason),
-                 "the node may not call %s:%u; add it to the setting webhook-hosts of every node",
-                 address.host, address.port);
+        error_set(error, ERR_INVALID_CONFIG,
+                  "the node may not call %s:%u; add it to the setting webhook-hosts of every node",
+                  address.host, address.port);
     return is_allowed;
 }

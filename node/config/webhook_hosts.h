@@ -21,8 +21,10 @@ struct url_verdict {
      */
     bool needs_public_address;
     uint16_t port;
-    char reason[384]; /* Explains a rejection. It omits the URL's path, which may hold a token. */
 };
-bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict *verdict);
+/* Returns false, with ERR_INVALID_CONFIG in `error`, if the list does not allow the URL. The message names
+ * the host, but omits the path, which may hold a token. */
+bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict *verdict,
+                         struct error *error);
 
 #endif

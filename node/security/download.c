@@ -11,8 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-_Static_assert(DOWNLOAD_ERROR_SIZE >= CURL_ERROR_SIZE, "libcurl writes its error text into struct download");
-
 void download_library_init(void)
 {
     CURLcode result = curl_global_init(CURL_GLOBAL_DEFAULT);
@@ -80,7 +78,6 @@ static void configure(CURL *curl, struct download *d)
     curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)DOWNLOAD_TIMEOUT_MS);
-    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, d->error);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_bytes);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, d);
     curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
@@ -127,19 +124,23 @@ static bool is_world_writable_file(const char *url)
 void download_run(struct download *d)
 {
     CURLcode result = CURLE_FAILED_INIT;
+    char detail[CURL_ERROR_SIZE] = "";
     long status = d->status = 0;
     bytes_init(&d->body);
-    d->error[0] = '\0';
+    error_clear(&d->error);
+
     bool is_ca_writable = security_is_world_writable(d->ca_file);
     if (is_ca_writable || is_world_writable_file(d->url)) {
-        snprintf(d->error, sizeof(d->error), "%s" WORLD_WRITABLE_REASON,
-                 is_ca_writable ? "the CA file: " : "");
+        error_set(&d->error, ERR_PERMISSION, "%s" WORLD_WRITABLE_REASON,
+                  is_ca_writable ? "the CA file: " : "");
         return;
     }
+
     CURL *curl = curl_easy_init();
     if (curl != NULL) {
         struct curl_slist *headers = d->credentials != NULL ? authorization_of(d->credentials) : NULL;
         configure(curl, d);
+        curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
         curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
         result = curl_easy_perform(curl);
         curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
@@ -147,14 +148,13 @@ void download_run(struct download *d)
         curl_slist_free_all(headers);
         d->status = status;
     }
+
     if (result == CURLE_WRITE_ERROR)
-        snprintf(d->error, sizeof(d->error), "the document is larger than %d bytes", DOWNLOAD_MAX_BYTES);
-    else if (result != CURLE_OK && d->error[0] == '\0')
-        snprintf(d->error, sizeof(d->error), "%s", curl_easy_strerror(result));
-    else if (result == CURLE_OK && status != 0 && status != 200) /* A file has no status. */
-        snprintf(d->error, sizeof(d->error), "the server responded with HTTP status %ld", status);
-    else if (result == CURLE_OK)
-        d->error[0] = '\0';
+        error_set(&d->error, ERR_TOO_LARGE, "the document is larger than %d bytes", DOWNLOAD_MAX_BYTES);
+    else if (result != CURLE_OK)
+        error_set(&d->error, ERR_UNREACHABLE, "%s", detail[0] != '\0' ? detail : curl_easy_strerror(result));
+    else if (status != 0 && status != 200) /* A file has no status. */
+        error_set(&d->error, ERR_PROTOCOL, "the server responded with HTTP status %ld", status);
 }
 
 static void on_finished(struct env_post *post)
@@ -181,7 +181,7 @@ void download_start(struct env *env, struct download *d, void (*cb)(struct downl
     d->has_thread = thread_start(&d->thread, run_thread, d) == 0;
     if (!d->has_thread) {
         bytes_init(&d->body);
-        snprintf(d->error, sizeof(d->error), "cannot start a thread");
+        error_set(&d->error, ERR_OUT_OF_MEMORY, "cannot start a thread");
         env_post(env, &d->post, on_finished);
     }
 }

@@ -6,10 +6,11 @@
 
 #include "node/env/env.h"
 #include "proto/bytes.h"
+#include "proto/error.h"
 #include <pthread.h>
 #include <stdatomic.h>
 
-enum { DOWNLOAD_MAX_BYTES = 1024 * 1024, DOWNLOAD_TIMEOUT_MS = 5000, DOWNLOAD_ERROR_SIZE = 256 };
+enum { DOWNLOAD_MAX_BYTES = 1024 * 1024, DOWNLOAD_TIMEOUT_MS = 5000 };
 
 struct download {
     /* Set by the caller. */
@@ -20,8 +21,8 @@ struct download {
 
     /* Results. The caller closes `body`. */
     struct bytes body;
-    char error[DOWNLOAD_ERROR_SIZE]; /* Empty after success. */
-    long status;                     /* The HTTP status, or 0 if there was no response. */
+    struct error error; /* Its code is 0 after success. */
+    long status;        /* The HTTP status, or 0 if there was no response. */
 
     /* Private. */
     struct env *env;

@@ -195,16 +195,16 @@ static int use_certificates(struct key_set *set, const struct key_source *source
     options->authorities = set->texts[TLS_PART_AUTHORITIES];
     options->crls = set->texts[TLS_PART_CRLS];
     options->crl_signers = set->texts[TLS_PART_CRL_SIGNERS];
-    if (tls_check_certificates(options, now_ms, &set->report) != 0)
-        return reject(&source->files[set->report.faulty_part], set->report.reason, error);
+    if (tls_check_certificates(options, now_ms, &set->report, error) != 0)
+        return reject(&source->files[set->report.faulty_part], error_describe(error), error);
     if (source->kind == TLS_FOR_CLIENTS || has_uri(options->certificate, source->peer_uri))
         return 0;
-    char reason[TLS_NAME_SIZE + 128];
-    snprintf(
-        reason, sizeof(reason),
+
+    error_set(
+        error, ERR_INVALID_CONFIG,
         "the certificate does not name this cluster and node; it needs the subject alternative name URI:%s",
         source->peer_uri);
-    return reject(&source->files[TLS_PART_CERTIFICATE], reason, error);
+    return reject(&source->files[TLS_PART_CERTIFICATE], error_describe(error), error);
 }
 
 /* ---- building ---- */

@@ -80,9 +80,9 @@ static bool take_keys(struct oauth *o)
 {
     struct download *d = &o->download;
     struct jwk_set *keys = NULL;
-    if (d->error[0] == '\0' && (keys = jwk_set_parse((const char *)d->body.data, d->body.size)) == NULL)
-        snprintf(d->error, sizeof(d->error), "the document is not a JWK set of at most %d keys",
-                 JWK_SET_KEYS_MAX);
+    if (d->error.code == 0 && (keys = jwk_set_parse((const char *)d->body.data, d->body.size)) == NULL)
+        error_set(&d->error, ERR_PROTOCOL, "the document is not a JWK set of at most %d keys",
+                  JWK_SET_KEYS_MAX);
     bytes_close(&d->body);
     if (keys == NULL)
         return false;
@@ -126,11 +126,12 @@ static void schedule_download(struct oauth *o)
 
 static void log_download(struct oauth *o, bool succeeded, size_t previous_count)
 {
-    char url[CONFIG_PATH_SIZE + 2], reason[DOWNLOAD_ERROR_SIZE + 2];
+    char url[CONFIG_PATH_SIZE + 2], reason[ERROR_MESSAGE_SIZE];
     logger_quote(url, sizeof(url), o->download.url);
     if (!succeeded && !o->failing)
         LOG(o->logger, LOG_WARN, "cannot fetch the keys of the OAuth issuer", "url=%s reason=%s keys=%zu",
-            url, logger_quote(reason, sizeof(reason), o->download.error), jwk_set_count(o->keys));
+            url, logger_quote(reason, sizeof(reason), error_describe(&o->download.error)),
+            jwk_set_count(o->keys));
     else if (succeeded && (o->failing || o->downloads == 1 || jwk_set_count(o->keys) != previous_count))
         LOG(o->logger, LOG_INFO, "fetched the keys of the OAuth issuer", "url=%s keys=%zu", url,
             jwk_set_count(o->keys));
@@ -175,20 +176,21 @@ static void download_keys(struct oauth *o)
 static void on_discovered(struct download *d)
 {
     struct oauth *o = container_of(d, struct oauth, download);
-    char url[CONFIG_PATH_SIZE + 2], reason[DOWNLOAD_ERROR_SIZE + 2];
-    const char *problem = d->error[0] == '\0' ? oidc_discover(o->client, &d->body) : NULL;
+    char url[CONFIG_PATH_SIZE + 2], reason[ERROR_MESSAGE_SIZE];
+    const char *problem = d->error.code == 0 ? oidc_discover(o->client, &d->body) : NULL;
     if (problem != NULL)
-        snprintf(d->error, sizeof(d->error), "%s", problem);
+        error_set(&d->error, ERR_PROTOCOL, "%s", problem);
     bytes_close(&d->body);
     if (o->closed != NULL) {
         o->downloading = false;
         (void)continue_close(o);
         return;
     }
-    if (d->error[0] != '\0' && !o->discovery_fails)
+    if (d->error.code != 0 && !o->discovery_fails)
         LOG(o->logger, LOG_WARN, "cannot fetch the configuration of the OpenID provider", "url=%s reason=%s",
-            logger_quote(url, sizeof(url), d->url), logger_quote(reason, sizeof(reason), d->error));
-    o->discovery_fails = d->error[0] != '\0';
+            logger_quote(url, sizeof(url), d->url),
+            logger_quote(reason, sizeof(reason), error_describe(&d->error)));
+    o->discovery_fails = d->error.code != 0;
     if (o->jwks_url[0] != '\0' || o->client->has_provider)
         download_keys(o);
     else
@@ -415,8 +417,8 @@ static int check_key_source(struct oauth *o, struct error *error)
     if (take_keys(o) && jwk_set_count(o->keys) > 0)
         return 0;
     return error_set(error, ERR_INVALID_CONFIG, "oauth-jwks-url %s: %s", d->url,
-                     d->error[0] != '\0'
-                         ? d->error
+                     d->error.code != 0
+                         ? error_describe(&d->error)
                          : "the set has no EC signing key and no RSA signing key of 2048 bits or more");
 }
 

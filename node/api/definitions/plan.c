@@ -475,11 +475,12 @@ static void check_webhook(const struct definition *d, const char *hosts, struct 
     const char *url = definition_get(d, "webhook-url");
     char title[DEFINITION_TEXT_SIZE];
     struct url_verdict verdict;
-    if (url != NULL && !webhook_hosts_allow(hosts, url, &verdict))
+    struct error url_error;
+    if (url != NULL && !webhook_hosts_allow(hosts, url, &verdict, &url_error))
         mistake(mistakes, definition_line(d, "webhook-url"), "%s: %s", definition_title(d, title),
                 definition_is_from_variable(d, "webhook-url")
                     ? "webhook-url is invalid, or the node's setting webhook-hosts does not allow its host"
-                    : verdict.reason);
+                    : error_describe(&url_error));
 }
 
 void apply_plan_check(const struct apply_plan *plan, size_t node_count, const char *webhook_hosts,

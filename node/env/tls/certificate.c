@@ -20,12 +20,12 @@ const char *tls_take_error(void)
     return reason != NULL ? reason : "unknown error";
 }
 
-__attribute__((format(printf, 3, 4))) static int reject(struct tls_report *report, enum tls_part part,
-                                                        const char *format, ...)
+__attribute__((format(printf, 4, 5))) static int reject(struct tls_report *report, enum tls_part part,
+                                                        struct error *error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(report->reason, sizeof(report->reason), format, arguments);
+    error_vset(error, ERR_INVALID_CONFIG, format, arguments);
     va_end(arguments);
     report->faulty_part = part;
     ERR_clear_error();
@@ -69,20 +69,21 @@ STACK_OF(X509) * certificates_parse(struct tls_pem pem)
     return NULL;
 }
 
-static int parse_key(struct tls_credentials *c, struct tls_pem pem, struct tls_report *report)
+static int parse_key(struct tls_credentials *c, struct tls_pem pem, struct tls_report *report,
+                     struct error *error)
 {
     bool is_encrypted = false;
     BIO *bio = open_pem(pem);
     c->key = PEM_read_bio_PrivateKey(bio, NULL, on_passphrase, &is_encrypted);
     BIO_free(bio);
     if (c->key == NULL && is_encrypted)
-        return reject(report, TLS_PART_KEY, "the key is encrypted; decrypt it with `openssl pkey`");
+        return reject(report, TLS_PART_KEY, error, "the key is encrypted; decrypt it with `openssl pkey`");
     if (c->key == NULL)
-        return reject(report, TLS_PART_KEY, "it contains no valid private key in PEM format");
+        return reject(report, TLS_PART_KEY, error, "it contains no valid private key in PEM format");
     if (X509_check_private_key(sk_X509_value(c->chain, 0), c->key) != 1)
-        return reject(report, TLS_PART_KEY, "the key does not match the first certificate");
+        return reject(report, TLS_PART_KEY, error, "the key does not match the first certificate");
     if (EVP_PKEY_get_security_bits(c->key) < KEY_SECURITY_BITS_MIN)
-        return reject(report, TLS_PART_KEY,
+        return reject(report, TLS_PART_KEY, error,
                       "the key of %d bits is too weak; use P-256, or RSA with at least 2048 bits",
                       EVP_PKEY_get_bits(c->key));
     return 0;
@@ -100,7 +101,7 @@ static bool is_signed_by_any(X509_CRL *crl, const STACK_OF(X509) * authorities)
 }
 
 static int check_crl_signatures(const struct tls_credentials *c, struct tls_pem further_signers,
-                                struct tls_report *report)
+                                struct tls_report *report, struct error *error)
 {
     STACK_OF(X509) *signers = certificates_parse(further_signers);
     int rv = 0;
@@ -108,7 +109,7 @@ static int check_crl_signatures(const struct tls_credentials *c, struct tls_pem 
         X509_CRL *crl = sk_X509_CRL_value(c->crls, i);
         char issuer[64];
         if (!is_signed_by_any(crl, c->authorities) && !is_signed_by_any(crl, signers))
-            rv = reject(report, TLS_PART_CRLS,
+            rv = reject(report, TLS_PART_CRLS, error,
                         "the CRL of %s is not signed by a configured CA; remove the CRL or add its CA",
                         X509_NAME_oneline(X509_CRL_get_issuer(crl), issuer, sizeof(issuer)));
     }
@@ -117,7 +118,8 @@ static int check_crl_signatures(const struct tls_credentials *c, struct tls_pem 
     return rv;
 }
 
-static int parse_crls(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report)
+static int parse_crls(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report,
+                      struct error *error)
 {
     BIO *bio = open_pem(options->crls);
     c->crls = sk_X509_CRL_new_null();
@@ -126,24 +128,25 @@ static int parse_crls(struct tls_credentials *c, const struct tls_options *optio
     bool reached_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
     BIO_free(bio);
     if (!reached_end || sk_X509_CRL_num(c->crls) <= 0)
-        return reject(report, TLS_PART_CRLS,
+        return reject(report, TLS_PART_CRLS, error,
                       "it is not a list of valid CRLs in PEM format; `openssl crl -inform DER` converts one");
-    return check_crl_signatures(c, options->crl_signers, report);
+    return check_crl_signatures(c, options->crl_signers, report, error);
 }
 
-int credentials_parse(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report)
+int credentials_parse(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report,
+                      struct error *error)
 {
     static const char malformed[] = "it is not a list of valid certificates in PEM format";
     *c = (struct tls_credentials){.chain = certificates_parse(options->certificate)};
     if (c->chain == NULL)
-        return reject(report, TLS_PART_CERTIFICATE, malformed);
+        return reject(report, TLS_PART_CERTIFICATE, error, malformed);
     if (options->verify != TLS_VERIFY_NONE || options->authorities.size > 0) {
         c->authorities = certificates_parse(options->authorities);
         if (c->authorities == NULL)
-            return reject(report, TLS_PART_AUTHORITIES, malformed);
+            return reject(report, TLS_PART_AUTHORITIES, error, malformed);
     }
-    int rv = options->crls.size > 0 ? parse_crls(c, options, report) : 0;
-    return rv == 0 ? parse_key(c, options->key, report) : rv;
+    int rv = options->crls.size > 0 ? parse_crls(c, options, report, error) : 0;
+    return rv == 0 ? parse_key(c, options->key, report, error) : rv;
 }
 
 void credentials_close(struct tls_credentials *c)
@@ -192,7 +195,8 @@ int64_t certificates_expiry_ms(const STACK_OF(X509) * certificates)
     return earliest_ms;
 }
 
-static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
+static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report,
+                             struct error *error)
 {
     char date[DATE_SIZE];
     for (int i = 0; i < sk_X509_num(c->chain); i++) {
@@ -202,12 +206,13 @@ static int check_chain_dates(const struct tls_credentials *c, int64_t now_ms, st
         int64_t end_ms = time_ms(X509_get0_notAfter(certificate));
         if (end_ms <= now_ms)
             return reject(
-                report, TLS_PART_CERTIFICATE,
+                report, TLS_PART_CERTIFICATE, error,
                 "%s expired at %s; renew it, for example with `flotilla cert renew flotilla-cluster`", which,
                 format_date(end_ms, date));
         if (start_ms > now_ms)
-            return reject(report, TLS_PART_CERTIFICATE, "%s is not valid before %s; check this host's clock",
-                          which, format_date(start_ms, date));
+            return reject(report, TLS_PART_CERTIFICATE, error,
+                          "%s is not valid before %s; check this host's clock", which,
+                          format_date(start_ms, date));
     }
     report->certificate_expiry_ms = certificates_expiry_ms(c->chain);
     return 0;
@@ -252,11 +257,12 @@ void tls_pem_each_validity(struct tls_pem pem, void (*each)(void *data, int64_t 
 }
 
 /* Ignores an expired CA if another one remains, because a rotation may leave the old CA in the file. */
-static int check_authority_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report)
+static int check_authority_dates(const struct tls_credentials *c, int64_t now_ms, struct tls_report *report,
+                                 struct error *error)
 {
     report->authority_expiry_ms = next_expiry_ms(c->authorities, now_ms);
     if (c->authorities != NULL && report->authority_expiry_ms == 0)
-        return reject(report, TLS_PART_AUTHORITIES,
+        return reject(report, TLS_PART_AUTHORITIES, error,
                       "every CA certificate in it has expired; renew it, for example with "
                       "`flotilla cert renew flotilla-cluster`");
     return 0;
@@ -319,35 +325,39 @@ static int verify_chain(const struct tls_credentials *c, int purpose, int64_t no
 }
 
 static int check_usage(const struct tls_credentials *c, enum tls_kind kind, int64_t now_ms,
-                       struct tls_report *report)
+                       struct tls_report *report, struct error *error)
 {
     X509 *leaf = sk_X509_value(c->chain, 0);
     if (X509_check_purpose(leaf, X509_PURPOSE_SSL_SERVER, 0) != 1)
-        return reject(report, TLS_PART_CERTIFICATE, "the certificate's key usage does not allow serverAuth");
+        return reject(report, TLS_PART_CERTIFICATE, error,
+                      "the certificate's key usage does not allow serverAuth");
     if (kind != TLS_FOR_PEERS)
         return 0;
     if (X509_check_purpose(leaf, X509_PURPOSE_SSL_CLIENT, 0) != 1)
-        return reject(report, TLS_PART_CERTIFICATE, "the certificate's key usage does not allow clientAuth");
+        return reject(report, TLS_PART_CERTIFICATE, error,
+                      "the certificate's key usage does not allow clientAuth");
     int result = verify_chain(c, X509_PURPOSE_SSL_SERVER, now_ms);
     if (result == X509_V_OK)
         result = verify_chain(c, X509_PURPOSE_SSL_CLIENT, now_ms);
     if (result != X509_V_OK)
-        return reject(report, TLS_PART_CERTIFICATE, "the certificate is not signed by a valid peer CA: %s",
+        return reject(report, TLS_PART_CERTIFICATE, error,
+                      "the certificate is not signed by a valid peer CA: %s",
                       X509_verify_cert_error_string(result));
     return 0;
 }
 
-int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report)
+int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report,
+                           struct error *error)
 {
     struct tls_credentials c;
     *report = (struct tls_report){0};
-    int rv = credentials_parse(&c, options, report);
+    int rv = credentials_parse(&c, options, report, error);
     if (rv == 0)
-        rv = check_chain_dates(&c, now_ms, report);
+        rv = check_chain_dates(&c, now_ms, report, error);
     if (rv == 0)
-        rv = check_authority_dates(&c, now_ms, report);
+        rv = check_authority_dates(&c, now_ms, report, error);
     if (rv == 0)
-        rv = check_usage(&c, options->kind, now_ms, report);
+        rv = check_usage(&c, options->kind, now_ms, report, error);
     if (rv == 0 && c.crls != NULL)
         describe_crls(&c, report);
     credentials_close(&c);

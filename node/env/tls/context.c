@@ -209,12 +209,10 @@ static int configure(struct tls_context *context, const struct tls_options *opti
     struct tls_credentials c = {0};
     struct tls_report report;
     context->has_certificate = options->psk_count == 0 || options->certificate.size > 0;
-    int rv = context->has_certificate ? credentials_parse(&c, options, &report) : 0;
-    if (rv != 0) {
-        error_set(error, rv, "%s", report.reason);
-    } else if (!set_policy(context->ssl, options) ||
-               (options->psk_count > 0 && !use_psks(context, options)) ||
-               (context->has_certificate && !use_credentials(context->ssl, &c, options))) {
+    int rv = context->has_certificate ? credentials_parse(&c, options, &report, error) : 0;
+    if (rv == 0 &&
+        (!set_policy(context->ssl, options) || (options->psk_count > 0 && !use_psks(context, options)) ||
+         (context->has_certificate && !use_credentials(context->ssl, &c, options)))) {
         error_set(error, ERR_INVALID_CONFIG, "OpenSSL rejects it: %s", tls_take_error());
         rv = ERR_INVALID_CONFIG;
     }

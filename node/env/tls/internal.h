@@ -62,8 +62,8 @@ struct tls_credentials {
 /* Parses the texts, and checks the signatures of the CRLs and that the key is strong and matches the
  * certificate. Returns 0, or ERR_INVALID_CONFIG and the fault in `report`. The caller must close `c` in both
  * cases. */
-int credentials_parse(struct tls_credentials *c, const struct tls_options *options,
-                      struct tls_report *report);
+int credentials_parse(struct tls_credentials *c, const struct tls_options *options, struct tls_report *report,
+                      struct error *error);
 void credentials_close(struct tls_credentials *c);
 /* Returns a new store that trusts each of the authorities, whether it is a root or an intermediate. */
 X509_STORE *credentials_trust_store(const struct tls_credentials *c);

@@ -137,15 +137,15 @@ struct tls_report {
     int64_t crl_last_update_ms;       /* When that CRL was issued. */
     unsigned authorities_without_crl; /* 0 if there are no CRLs at all. */
     bool is_revoked;                  /* The CRLs list the certificate of the options themselves. */
-    enum tls_part faulty_part;        /* After an error: the text that is at fault, and why. */
-    char reason[192];
+    enum tls_part faulty_part;        /* After an error: the text that is at fault. */
 };
 
 /* Checks that the certificate and key of `options` are usable at `now_ms`: well-formed, matching, strong
  * enough, within their dates and allowed for a server. For TLS_FOR_PEERS the certificate must also be allowed
  * for a client, and be signed by one of the authorities. Each CRL must be signed by a CA of the options.
  * Returns 0 or ERR_INVALID_CONFIG. */
-int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report);
+int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report,
+                           struct error *error);
 /* Returns the expiry that limits a file of CAs with which the node verifies a server, or 0 if the file is
  * malformed: that of the first CA to expire after `now_ms`. It is that of the last CA if all have expired, or
  * if the file is a bundle of public CAs, of which one is always about to expire. */

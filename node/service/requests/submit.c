@@ -173,6 +173,7 @@ static void prepare_callback(struct submit_req *req)
                                                 .setting_count = 2};
     const struct queue_meta *q = view_queue(&req->internal, req->contents.queue_id);
     struct url_verdict verdict;
+    struct error url_error;
     char secret[SECRET_TEXT_SIZE];
     if (q == NULL || q->settings.callback_secret == NULL)
         finish(req, ERR_INVALID_ARGUMENT, "a callback needs a queue with the setting callback-secret");
@@ -182,8 +183,9 @@ static void prepare_callback(struct submit_req *req)
                "secret again");
     else if (strlen(req->callback_url) > CALLBACK_URL_MAX)
         finish(req, ERR_INVALID_ARGUMENT, "the callback's URL is too long");
-    else if (!webhook_hosts_allow(req->session->service->config->webhook_hosts, req->callback_url, &verdict))
-        finish(req, ERR_INVALID_ARGUMENT, verdict.reason);
+    else if (!webhook_hosts_allow(req->session->service->config->webhook_hosts, req->callback_url, &verdict,
+                                  &url_error))
+        finish(req, ERR_INVALID_ARGUMENT, error_describe(&url_error));
     else
         queue_declare(&req->internal, &req->definition, &callbacks, on_callbacks_declared);
 }

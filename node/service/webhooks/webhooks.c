@@ -214,10 +214,12 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
 {
     struct service *s = h->owner->service;
     struct url_verdict verdict;
+    struct error url_error;
     /* The node that accepted the URL may have had another list. */
-    if (!webhook_hosts_allow(s->config->webhook_hosts, url, &verdict)) {
+    if (!webhook_hosts_allow(s->config->webhook_hosts, url, &verdict, &url_error)) {
         struct webhook_settlement rejection = {OUTCOME_RETRY, -1, "", false};
-        snprintf(rejection.error, sizeof(rejection.error), "%s", verdict.reason);
+        snprintf(rejection.error, sizeof(rejection.error), "%.*s", (int)sizeof(rejection.error) - 1,
+                 error_describe(&url_error));
         settle(h, ref, &rejection, retry);
         return;
     }

@@ -19,11 +19,11 @@ static void test_listed_host_is_allowed(void **state)
     (void)state;
     FOR_EACH_TEXT (url, "https://good.test", "http://GOOD.test:80/a?b=%20&c=@d", "https://own.wild.test/",
                    "http://10.0.0.7:8080?x", "http://[::1]:9/")
-        if (!webhook_hosts_allow(hosts, *url, &v) || v.needs_public_address)
+        if (!webhook_hosts_allow(hosts, *url, &v, NULL) || v.needs_public_address)
             fail_msg("%s", *url);
-    assert_true(webhook_hosts_allow(hosts, "https://a.b.wild.test/", &v) && v.needs_public_address);
-    assert_true(webhook_hosts_allow("*", "http://2130706433/", &v) && v.needs_public_address);
-    assert_false(webhook_hosts_allow("", "https://good.test", &v));
+    assert_true(webhook_hosts_allow(hosts, "https://a.b.wild.test/", &v, NULL) && v.needs_public_address);
+    assert_true(webhook_hosts_allow("*", "http://2130706433/", &v, NULL) && v.needs_public_address);
+    assert_false(webhook_hosts_allow("", "https://good.test", &v, NULL));
 }
 
 static void test_other_or_ambiguous_url_is_rejected(void **state)
@@ -36,9 +36,11 @@ static void test_other_or_ambiguous_url_is_rejected(void **state)
         "http://notgood.test/", "http://wild.test/", "http://evilwild.test/", "http://good.test@evil.test/",
         "http://good.test:80@evil.test/", "http://good.test\\@evil.test/", "http://good.test#@evil.test/",
         "http://evil.test?.wild.test", "http://evil.test%00.wild.test/", "http://good.test/ HTTP/1.1",
-        "http://good.test/\r\nHost:x", "http://[::1", "http://[::1%25lo]/")
-        if (webhook_hosts_allow(hosts, *url, &v) || v.reason[0] == '\0')
+        "http://good.test/\r\nHost:x", "http://[::1", "http://[::1%25lo]/") {
+        struct error error = {0};
+        if (webhook_hosts_allow(hosts, *url, &v, &error) || error.message[0] == '\0')
             fail_msg("%s", *url);
+    }
 }
 
 static void test_malformed_list_is_rejected(void **state)

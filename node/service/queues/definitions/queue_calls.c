@@ -158,14 +158,15 @@ static int encrypt_settings(struct definition_op *op, const struct queue_setting
 static int check_webhook(struct definition_op *op, const char *url, bool is_transient_queue)
 {
     struct url_verdict verdict;
+    struct error url_error;
     if (url == NULL)
         return 0;
     if (is_transient_queue)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "a transient queue cannot have webhook-url");
     op->change.authored |= AUTHORED_WEBHOOK;
     int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
-    if (rc == 0 && !webhook_hosts_allow(op->service->config->webhook_hosts, url, &verdict))
-        return mark_as_secret(op, fail_for_queue(op, ERR_INVALID_CONFIG, verdict.reason));
+    if (rc == 0 && !webhook_hosts_allow(op->service->config->webhook_hosts, url, &verdict, &url_error))
+        return mark_as_secret(op, fail_for_queue(op, ERR_INVALID_CONFIG, error_describe(&url_error)));
     return rc;
 }
 
