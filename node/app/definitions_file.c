@@ -160,11 +160,12 @@ static void on_applied(void *data, unsigned status, json_t *body)
     char text[DEFINITION_TEXT_SIZE];
     const json_t *warning;
     f->call = NULL;
-    bool has_failed = apply_describe_failure(status, body, text);
+    struct error error;
+    bool has_failed = apply_check_response(status, body, &error) != 0;
     if (!f->is_stopped)
-        monitor_set_definitions_failure(f->monitoring->monitor, has_failed ? text : NULL);
+        monitor_set_definitions_failure(f->monitoring->monitor, has_failed ? error_describe(&error) : NULL);
     if (has_failed) {
-        end_attempt(f, text);
+        end_attempt(f, error_describe(&error));
         return;
     }
     for (size_t i = 0; (warning = json_array_get(json_object_get(body, "warnings"), i)) != NULL; i++)

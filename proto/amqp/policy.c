@@ -191,18 +191,14 @@ static struct policy policy_of(json_t *settings, struct queue_setting set[POLICY
     return p;
 }
 
-static bool is_valid(json_t *settings, const char *pattern, bool is_operator, char *reason)
+static bool is_valid(json_t *settings, const char *pattern, bool is_operator, struct error *error)
 {
     struct queue_setting set[POLICY_SETTINGS_MAX + 1];
     struct policy p = policy_of(settings, set);
     p.is_operator = is_operator;
     p.pattern = pattern;
 
-    struct error error;
-    if (policy_check(&p, NULL, &error) == 0)
-        return true;
-    snprintf(reason, POLICY_REASON_SIZE, "%.*s", POLICY_REASON_SIZE - 1, error_describe(&error));
-    return false;
+    return policy_check(&p, NULL, error) == 0;
 }
 
 /* RabbitMQ drops a message at its delivery-limit, and has no wait between the attempts. */
@@ -225,18 +221,20 @@ static unsigned scope_targets(const char *scope)
     return 0;
 }
 
-/* Returns an object with "apply_to" and "settings", or NULL with a reason. */
-static json_t *import_definition(const json_t *policy, const char *pattern, bool is_operator, char *reason)
+/* Returns an object with "apply_to" and "settings", or NULL with an error. */
+static json_t *import_definition(const json_t *policy, const char *pattern, bool is_operator,
+                                 struct error *error)
 {
     json_t *definition = json_object_get(policy, "definition"), *value;
     const char *name, *fault;
     char text[POLICY_TARGETS_SIZE];
     unsigned targets = scope_targets(scope_of(policy)), own_targets = 0;
     if (targets == 0 || !json_is_object(definition)) {
-        snprintf(reason, POLICY_REASON_SIZE, "%s",
-                 targets != 0 ? NO_KEYS
-                              : "apply-to must be all, queues, classic_queues, quorum_queues, streams or "
-                                "exchanges");
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "%s",
+                        targets != 0
+                            ? NO_KEYS
+                            : "apply-to must be all, queues, classic_queues, quorum_queues, streams or "
+                              "exchanges");
         return NULL;
     }
     json_t *settings = json_object();
@@ -249,7 +247,7 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
         else
             fault = policy_targets_parse(word, &own_targets) ? NULL : "must be " POLICY_TARGET_NAMES;
         if (fault != NULL) {
-            snprintf(reason, POLICY_REASON_SIZE, "%.64s %s", name, fault);
+            (void)error_set(error, ERR_INVALID_ARGUMENT, "%.64s %s", name, fault);
             json_decref(settings);
             return NULL;
         }
@@ -258,7 +256,7 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
         targets = own_targets & scope_targets(scope_of(policy));
     if (has_retry_key(definition))
         json_object_update_missing_new(settings, implied_by_retries(settings));
-    if (!is_valid(settings, pattern, is_operator, reason)) {
+    if (!is_valid(settings, pattern, is_operator, error)) {
         json_decref(settings);
         return NULL;
     }
@@ -287,41 +285,42 @@ static bool keep_spelling(json_t *body, const json_t *policy)
     return fits;
 }
 
-static json_t *import_policy(const json_t *policy, bool is_operator, char reason[POLICY_REASON_SIZE])
+static json_t *import_policy(const json_t *policy, bool is_operator, struct error *error)
 {
     const char *pattern = text_of(policy, "pattern", NULL);
     const json_t *given = json_object_get(policy, "priority");
     json_int_t priority = json_integer_value(given);
     if (pattern == NULL || (given != NULL && !json_is_null(given) && !json_is_integer(given)) ||
         priority < INT32_MIN || priority > INT32_MAX) {
-        snprintf(reason, POLICY_REASON_SIZE, "%s",
-                 pattern == NULL ? "pattern must be a string" : "priority must be an integer of 32 bits");
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "%s",
+                        pattern == NULL ? "pattern must be a string"
+                                        : "priority must be an integer of 32 bits");
         return NULL;
     }
-    json_t *rest = import_definition(policy, pattern, is_operator, reason);
+    json_t *rest = import_definition(policy, pattern, is_operator, error);
     if (rest == NULL)
         return NULL;
     json_t *body = json_pack("{ss sI}", "pattern", pattern, "priority", priority);
     json_object_update_new(body, rest);
     if (keep_spelling(body, policy))
         return body;
-    snprintf(reason, POLICY_REASON_SIZE, "definition has more than %d bytes", POLICY_RABBITMQ_MAX);
+    (void)error_set(error, ERR_INVALID_ARGUMENT, "definition has more than %d bytes", POLICY_RABBITMQ_MAX);
     json_decref(body);
     return NULL;
 }
 
-json_t *rabbitmq_policy_import(const json_t *policy, bool is_operator, char reason[POLICY_REASON_SIZE])
+json_t *rabbitmq_policy_import(const json_t *policy, bool is_operator, struct error *error)
 {
-    json_t *body = import_policy(policy, is_operator, reason);
+    json_t *body = import_policy(policy, is_operator, error);
     if (body == NULL || json_object_size(json_object_get(policy, "definition")) > 0)
         return body;
-    snprintf(reason, POLICY_REASON_SIZE, NO_KEYS);
+    (void)error_set(error, ERR_INVALID_ARGUMENT, NO_KEYS);
     json_decref(body);
     return NULL;
 }
 
 json_t *rabbitmq_policy_import_known(const json_t *policy, bool is_operator, json_t *omitted,
-                                     char reason[POLICY_REASON_SIZE])
+                                     struct error *error)
 {
     json_t *known = json_deep_copy(policy), *value;
     const char *name;
@@ -331,7 +330,7 @@ json_t *rabbitmq_policy_import_known(const json_t *policy, bool is_operator, jso
         json_array_append_new(omitted, json_string(name));
         json_object_del(json_object_get(known, "definition"), name);
     }
-    json_t *body = import_policy(known, is_operator, reason);
+    json_t *body = import_policy(known, is_operator, error);
     json_decref(known);
     return body;
 }

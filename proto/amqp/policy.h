@@ -26,13 +26,14 @@
 #include <jansson.h>
 
 /* Returns the body of putPolicy for a policy in RabbitMQ's form, whose "name" and "vhost" are ignored. The
- * caller adds "policy", "vhost" and "operator". Returns NULL and writes the reason if the policy is invalid,
+ * caller adds "policy", "vhost" and "operator". Returns NULL and sets `error` if the policy is invalid,
  * or if Flotilla cannot honour it. */
-json_t *rabbitmq_policy_import(const json_t *policy, bool is_operator, char reason[POLICY_REASON_SIZE]);
-/* Works likewise, but leaves out the keys that Flotilla does not know, and appends their names to `omitted`
- * unless it is NULL. A policy that has no key left still keeps other policies off its queues. */
+json_t *rabbitmq_policy_import(const json_t *policy, bool is_operator, struct error *error);
+/* Works like rabbitmq_policy_import, but leaves out the keys that Flotilla does not know, and appends their
+ * names to `omitted` unless it is NULL. A policy that has no key left still keeps other policies off its
+ * queues. */
 json_t *rabbitmq_policy_import_known(const json_t *policy, bool is_operator, json_t *omitted,
-                                     char reason[POLICY_REASON_SIZE]);
+                                     struct error *error);
 /* Returns the name of the known key with this position, or NULL after the last one. */
 const char *rabbitmq_policy_key(size_t index);
 /* Lowers the replica counts in a policy's "definition" to what the import accepts. Returns true if it did. */

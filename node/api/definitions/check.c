@@ -238,7 +238,7 @@ static void check_selector(struct mistakes *m, const struct definition *binding)
 
 static void check_subscription(struct mistakes *m, const struct definition *d)
 {
-    char reason[384];
+    struct error error;
     struct record_header arguments[PROPERTIES_MAX];
     struct binding_meta binding = {d->name,
                                    d->destination.name,
@@ -251,9 +251,9 @@ static void check_subscription(struct mistakes *m, const struct definition *d)
         arguments[binding.argument_count++] =
             (struct record_header){p->name, strlen(p->name), (const unsigned char *)p->value,
                                    p->value != NULL ? strlen(p->value) : 0};
-    struct subscription *s = subscription_check(d->vhost, &binding, reason, sizeof(reason));
+    struct subscription *s = subscription_check(d->vhost, &binding, &error);
     if (s == NULL)
-        mistake(m, d->line, "%s", reason);
+        mistake(m, d->line, "%s", error_describe(&error));
     subscription_destroy(s);
 }
 

@@ -31,13 +31,12 @@ static bool is_interrupted(const struct apply_job *job)
 
 void apply_job_fail(struct apply_job *job, int error, const char *format, ...)
 {
-    if (job->error != 0)
+    if (job->error.code != 0)
         return;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(job->detail, sizeof(job->detail), format, arguments);
+    (void)error_vset(&job->error, error, format, arguments);
     va_end(arguments);
-    job->error = error;
 }
 
 void apply_job_warn(struct apply_job *job, const char *text)
@@ -85,9 +84,9 @@ static void resize_allowance(struct apply_job *job, size_t spare_bytes)
 
 bool apply_job_cover_memory(struct apply_job *job)
 {
-    if (job->error == 0 && job->allowance.used_bytes > job->allowance.limit_bytes)
+    if (job->error.code == 0 && job->allowance.used_bytes > job->allowance.limit_bytes)
         resize_allowance(job, SPARE_BYTES);
-    return job->error == 0;
+    return job->error.code == 0;
 }
 
 /* ---- tasks ---- */
@@ -262,7 +261,7 @@ static void finish(struct apply_job *job)
     else if (is_interrupted(job))
         api_fail(job->call, ERR_CANCELED, "the call was interrupted; repeat it to continue");
     else
-        api_fail(job->call, job->error, job->detail);
+        api_fail_from(job->call, job->error.code, &job->error);
 }
 
 static void advance(struct apply_job *job)

@@ -61,8 +61,7 @@ struct apply_job {
 
     /* Private. */
     const struct apply_stage *const *stage;
-    int error;
-    char detail[DEFINITION_TEXT_SIZE];
+    struct error error; /* The first failure. */
     struct list tasks;
     size_t task_count;
     bool is_advancing, is_computing;
@@ -130,8 +129,9 @@ static inline const char *member_text(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-/* Returns true and writes the reason if a call of applyDefinitions has failed, or one of its steps. */
-bool apply_describe_failure(unsigned status, const json_t *body, char reason[DEFINITION_TEXT_SIZE]);
+/* Checks a response of applyDefinitions. Returns 0, ERR_CANCELED if steps remain, or ERR_INVALID_ARGUMENT if
+ * the call or one of its steps has failed. */
+int apply_check_response(unsigned status, const json_t *body, struct error *error);
 
 /* ---- the stages ---- */
 

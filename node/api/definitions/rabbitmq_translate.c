@@ -422,14 +422,14 @@ static void translate_binding(struct translator *t, const json_t *item)
  * its overflow and its dead-letter exchange, and either deletes messages that RabbitMQ keeps. */
 static void translate_policy(struct translator *t, const json_t *item)
 {
-    char reason[POLICY_REASON_SIZE];
+    struct error error;
     bool is_operator = strcmp(t->kind, "operator-policy") == 0;
     json_t *policy = json_deep_copy(item), *omitted = json_array();
     bool had_more_replicas = rabbitmq_policy_limit_replicas(json_object_get(policy, "definition"));
-    json_t *body = rabbitmq_policy_import_known(policy, is_operator, omitted, reason);
+    json_t *body = rabbitmq_policy_import_known(policy, is_operator, omitted, &error);
     if (body == NULL)
         report(t, INVALID, "%s; correct the policy, because its queues could lose messages without it",
-               reason);
+               error_describe(&error));
     else
         json_object_set_new(section_of(t, is_operator ? "operator-policies" : "policies"), t->name,
                             rabbitmq_policy_entry(body));

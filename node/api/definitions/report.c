@@ -412,19 +412,22 @@ static void report(struct apply_job *job)
 
 const struct apply_stage stage_report = {.compute = report};
 
-bool apply_describe_failure(unsigned status, const json_t *body, char reason[DEFINITION_TEXT_SIZE])
+int apply_check_response(unsigned status, const json_t *body, struct error *error)
 {
     const json_t *step;
-    snprintf(reason, DEFINITION_TEXT_SIZE, "%s",
-             status >= 400 ? member_text(body, "detail") : "it was interrupted");
     for (size_t i = 0; (step = json_array_get(json_object_get(body, "steps"), i)) != NULL; i++) {
-        if (json_object_get(step, "error") != NULL) {
-            snprintf(reason, DEFINITION_TEXT_SIZE, "stopped at %s \"%s\": %s", member_text(step, "kind"),
-                     member_text(step, "name"), member_text(json_object_get(step, "error"), "detail"));
-            return true;
-        }
+        const json_t *problem = json_object_get(step, "error");
+        if (problem != NULL)
+            return error_set(error, ERR_INVALID_ARGUMENT, "stopped at %s \"%s\": %s",
+                             member_text(step, "kind"), member_text(step, "name"),
+                             member_text(problem, "detail"));
     }
-    return status >= 400 || json_integer_value(json_object_get(body, "remaining")) > 0;
+
+    if (status >= 400)
+        return error_set(error, ERR_INVALID_ARGUMENT, "%s", member_text(body, "detail"));
+    if (json_integer_value(json_object_get(body, "remaining")) > 0)
+        return error_set(error, ERR_CANCELED, "it was interrupted");
+    return 0;
 }
 
 static void write_export(struct apply_job *job)

@@ -21,8 +21,9 @@ static void on_imported(struct api_call *call, json_t *result)
     enum { WARNINGS_LOGGED_MAX = 20 };
     char text[DEFINITION_TEXT_SIZE];
     json_t *warnings = json_object_get(result, "warnings");
-    if (apply_describe_failure(200, result, text)) {
-        api_fail(call, ERR_INVALID_ARGUMENT, text);
+    struct error error;
+    if (apply_check_response(200, result, &error) != 0) {
+        api_fail_from(call, ERR_INVALID_ARGUMENT, &error);
         return;
     }
     bool has_changed = json_integer_value(json_object_get(result, "done")) > 0;

@@ -65,11 +65,11 @@ static void get_policy(struct api_call *call)
 
 static void put_policy(struct api_call *call)
 {
-    char reason[POLICY_REASON_SIZE];
+    struct error error;
     json_t *arguments =
-        rabbitmq_policy_import(json_object_get(call->arguments, ARGUMENT_BODY), is_operator(call), reason);
+        rabbitmq_policy_import(json_object_get(call->arguments, ARGUMENT_BODY), is_operator(call), &error);
     if (arguments == NULL) {
-        api_fail(call, ERR_INVALID_ARGUMENT, reason);
+        api_fail_from(call, ERR_INVALID_ARGUMENT, &error);
         return;
     }
     json_object_update_new(arguments, name_policy(call));

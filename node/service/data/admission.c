@@ -50,18 +50,17 @@ static bool is_well_formed(const struct reserved_header *row, const struct recor
     return row->number_max == 0 || (message_header_number(h, &number) && number <= row->number_max);
 }
 
-int admission_check_numbers(const struct record *record, char *message, size_t message_size)
+int admission_check_numbers(const struct record *record, struct error *error)
 {
     for (size_t i = 0; i < record->header_count; i++) {
         const struct record_header *h = &record->headers[i];
         const struct reserved_header *row = header_may_be_restricted(h) ? reserved_header_find(h) : NULL;
         if (row == NULL || is_well_formed(row, h))
             continue;
-        snprintf(message, message_size,
-                 "the header %s must be a number from 0 to %" PRId64
-                 ", in decimal digits without a unit; correct or remove it",
-                 row->name, row->number_max);
-        return ERR_INVALID_ARGUMENT;
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "the header %s must be a number from 0 to %" PRId64
+                         ", in decimal digits without a unit; correct or remove it",
+                         row->name, row->number_max);
     }
     return 0;
 }
@@ -84,14 +83,10 @@ static const char *find_obstacle(const struct record *record, int64_t dedup_wind
     return NULL;
 }
 
-int admission_check_producer(const struct record *record, int64_t dedup_window_ms, char *message,
-                             size_t message_size)
+int admission_check_producer(const struct record *record, int64_t dedup_window_ms, struct error *error)
 {
     const char *obstacle = find_obstacle(record, dedup_window_ms);
-    if (obstacle == NULL)
-        return 0;
-    snprintf(message, message_size, "%s", obstacle);
-    return ERR_INVALID_ARGUMENT;
+    return obstacle != NULL ? error_set(error, ERR_INVALID_ARGUMENT, "%s", obstacle) : 0;
 }
 
 /* `origin` is the record's first HEADER_DEAD_QUEUE if it has HEADER_DEAD_REPORT, and otherwise NULL. */
@@ -180,21 +175,18 @@ static int authorize_rollup_of_all(const struct session *session, const struct t
 }
 
 int admission_authorize_subjects(const struct session *session, const struct topic_meta *topic,
-                                 const struct record *record, bool is_captured, char *message,
-                                 size_t message_size)
+                                 const struct record *record, bool is_captured, struct error *error)
 {
-    struct stream_record r;
-    struct error error;
-    int status = 0;
     if (!guards_subjects(session, topic))
         return 0;
+
+    struct stream_record r;
+    int status = 0;
     stream_record_of(record, topic->name, &r);
     if (affects_subject(&r) && !is_captured)
-        status = authorize_subject(session, r.subject, &error);
+        status = authorize_subject(session, r.subject, error);
     if (status == 0 && r.rollup == ROLLUP_ALL)
-        status = authorize_rollup_of_all(session, topic, &error);
-    if (status != 0)
-        snprintf(message, message_size, "%s", error_describe(&error));
+        status = authorize_rollup_of_all(session, topic, error);
     return status;
 }
 
@@ -214,8 +206,7 @@ struct batch_admission {
     struct header_rights rights;
     struct batch_subjects *subjects; /* NULL if they need no right. */
     int64_t dedup_window_ms;
-    int status; /* The first rejection of a record, which fails the batch. */
-    char reason[160];
+    struct error *rejection; /* Of the first rejected record, which fails the batch; or NULL. */
     bool is_copy;
     char user[USER_NAME_MAX + 1];
 };
@@ -240,10 +231,14 @@ static size_t filter_record(void *data, const struct record *record, struct reco
     for (size_t i = 0; i < admitted; i++)
         if (admission_stores(&kept[i]))
             kept[count++] = kept[i];
-    if (a->status == 0 && !a->is_copy && admitted < record->header_count)
-        a->status = admission_check_numbers(record, a->reason, sizeof a->reason);
-    if (a->status == 0 && !a->is_copy)
-        a->status = admission_check_producer(record, a->dedup_window_ms, a->reason, sizeof a->reason);
+
+    if (a->rejection == NULL && !a->is_copy) {
+        struct error error;
+        if ((admitted < record->header_count && admission_check_numbers(record, &error) != 0) ||
+            admission_check_producer(record, a->dedup_window_ms, &error) != 0)
+            a->rejection = error_clone(&error);
+    }
+
     if (a->subjects != NULL)
         collect_subject(a->subjects, record);
     return count;
@@ -264,8 +259,8 @@ static int authorize_batch(struct header_check *check, struct error *error)
     const struct batch_admission *a = container_of(check, struct batch_admission, check);
     struct batch_subjects *s = a->subjects;
     int status = 0;
-    if (a->status != 0)
-        return error_set(error, a->status, "%s", a->reason);
+    if (a->rejection != NULL)
+        return error_copy(error, a->rejection);
     if (s == NULL)
         return 0;
     if (s->count > BATCH_SUBJECTS_MAX)
@@ -290,7 +285,7 @@ struct header_check *batch_admission_create(const struct session *session, const
     a->rights.is_import |= is_copy && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (a->rights.user != NULL)
         a->rights.user = strcpy(a->user, a->rights.user);
-    a->status = 0;
+    a->rejection = NULL;
     a->dedup_window_ms = topic->config.dedup_window_ms;
     a->is_copy = is_copy;
     a->subjects = NULL;
@@ -308,5 +303,6 @@ void batch_admission_destroy(struct header_check *check)
     if (a->subjects != NULL)
         bytes_close(&a->subjects->names);
     free(a->subjects);
+    free(a->rejection);
     free(a);
 }

@@ -26,14 +26,13 @@ int admission_authorize_import(const struct session *session);
 
 /* Returns false if a HEADER_USER of the record names someone whom the sender may not name. */
 bool admission_accepts_user(const struct header_rights *rights, const struct record *record);
-/* Returns 0, or ERR_INVALID_ARGUMENT and a message if a header lacks the number that its row requires. A
+/* Returns 0, or ERR_INVALID_ARGUMENT if a header lacks the number that its row requires. A
  * migration skips this check, because the header meant nothing to the broker that has accepted it. */
-int admission_check_numbers(const struct record *record, char *message, size_t message_size);
+int admission_check_numbers(const struct record *record, struct error *error);
 /* Checks a record of a producer, whose batch is stored entirely or not at all, so that no duplicate can be
- * dropped from it. Returns 0, or ERR_INVALID_ARGUMENT and a message if it has a HEADER_DEDUP_ID and its topic
+ * dropped from it. Returns 0, or ERR_INVALID_ARGUMENT if it has a HEADER_DEDUP_ID and its topic
  * has a window, a HEADER_KEY instead of a key, or a HEADER_IMPORT. */
-int admission_check_producer(const struct record *record, int64_t dedup_window_ms, char *message,
-                             size_t message_size);
+int admission_check_producer(const struct record *record, int64_t dedup_window_ms, struct error *error);
 /* Copies the well-formed headers that the sender may set to `kept`, which has space for all, and returns
  * their number. */
 size_t admission_filter(const struct header_rights *rights, const struct record *record,
@@ -43,10 +42,9 @@ bool admission_stores(const struct record_header *header);
 
 /* Requires the right to write to the subjects that storing the record in the topic affects. `is_captured`
  * means that the topic has derived the subject from one that is authorized already. Returns 0, or
- * ERR_SUBJECT_DENIED and a message. */
+ * ERR_SUBJECT_DENIED. */
 int admission_authorize_subjects(const struct session *session, const struct topic_meta *topic,
-                                 const struct record *record, bool is_captured, char *message,
-                                 size_t message_size);
+                                 const struct record *record, bool is_captured, struct error *error);
 
 /* Returns a check that does all of the above for one produced batch. It may outlive its arguments. */
 struct header_check *batch_admission_create(const struct session *session, const struct topic_meta *topic,

@@ -41,7 +41,7 @@ void webhook_put_header(struct bytes *out, const char *name, const void *value, 
 struct webhook_settlement {
     enum message_outcome outcome;
     int64_t delay_ms;
-    char error[384];
+    char error[384]; /* The text that the queue stores with the message, as a consumer would supply it. */
     bool is_unresponsive; /* No response has come from the endpoint itself, so it may have crashed. */
 };
 struct webhook_settlement webhook_settlement_of(const struct http_outcome *response);

@@ -24,7 +24,6 @@ struct selected_policy {
 static bool select_policy(const struct rabbit_survey *s, const json_t *queue, bool is_operator,
                           struct selected_policy *p)
 {
-    char reason[POLICY_REASON_SIZE];
     const char *name = cli_member_text(queue, is_operator ? "operator_policy" : "policy");
     const json_t *original = rabbit_policy_of(s, queue, is_operator);
     json_t *value;
@@ -34,7 +33,7 @@ static bool select_policy(const struct rabbit_survey *s, const json_t *queue, bo
     json_t *unscoped = json_pack("{ss so*}", "pattern", "", "definition",
                                  json_deep_copy(cli_member(original, "definition")));
     (void)rabbitmq_policy_limit_replicas(cli_member(unscoped, "definition"));
-    p->body = rabbitmq_policy_import_known(unscoped, is_operator, NULL, reason);
+    p->body = rabbitmq_policy_import_known(unscoped, is_operator, NULL, NULL);
     json_decref(unscoped);
     json_object_foreach (cli_member(p->body, "settings"), name, value)
         p->settings[p->policy.setting_count++] = (struct queue_setting){name, json_string_value(value)};

@@ -72,9 +72,8 @@ static void add_queue_settings(struct sqs_call *call, const struct subscription 
 {
     struct state *s = call->state;
     struct delivery_policy policy;
-    char reason[8];
     const char *target = sub->dead_letter_queue;
-    (void)delivery_policy_parse(&policy, sub->arguments[SUBSCRIPTION_DELIVERY], reason, sizeof reason);
+    (void)delivery_policy_parse(&policy, sub->arguments[SUBSCRIPTION_DELIVERY], NULL);
     add_setting(s, "dead-letter", target != NULL ? "queue" : "drop");
     add_setting(s, "dead-letter-queue", target != NULL ? sns_keep(call, json_string(target)) : NULL);
     add_setting(s, "rate", policy.rate != 0 ? sns_keep(call, json_sprintf("%d", policy.rate)) : NULL);
@@ -85,14 +84,14 @@ static bool check_changes(struct sqs_call *call, const struct subscription *form
 {
     struct state *s = call->state;
     struct record_header merged[2 * SUBSCRIPTION_ARGUMENTS];
-    char reason[384];
+    struct error error;
     const struct binding_meta binding = {
         s->base.topic, s->queue,
         false,         "",
         merged,        subscription_merge(former, s->arguments, s->argument_count, merged)};
-    struct subscription *sub = subscription_check(VHOST_DEFAULT, &binding, reason, sizeof reason);
+    struct subscription *sub = subscription_check(VHOST_DEFAULT, &binding, &error);
     if (sub == NULL)
-        return sns_invalid(&s->base.error, "%s%s", prefix, reason);
+        return sns_invalid(&s->base.error, "%s%s", prefix, error_describe(&error));
     bool is_valid =
         sub->dead_letter_queue == NULL || !sqs_name_is_fifo(s->queue) ||
         sqs_name_is_fifo(sub->dead_letter_queue) ||

@@ -110,42 +110,38 @@ static const char *read_default(struct delivery_policy *p, json_t *policy)
     return fault;
 }
 
-static bool overlay(struct delivery_policy *p, const char *text,
-                    const char *(*read)(struct delivery_policy *, json_t *), char *reason, size_t reason_size)
+static int overlay(struct delivery_policy *p, const char *text,
+                   const char *(*read)(struct delivery_policy *, json_t *), struct error *error)
 {
     if (text == NULL)
-        return true;
+        return 0;
+
     json_t *policy = json_text_load_small(text, 0);
     const char *fault = read(p, policy);
     json_decref(policy);
-    if (fault != NULL)
-        snprintf(reason, reason_size, "DeliveryPolicy: %s.", fault);
-    return fault == NULL;
+    return fault != NULL ? error_set(error, ERR_INVALID_ARGUMENT, "DeliveryPolicy: %s.", fault) : 0;
 }
 
-bool delivery_policy_parse(struct delivery_policy *p, const char *text, char *reason, size_t reason_size)
+int delivery_policy_parse(struct delivery_policy *p, const char *text, struct error *error)
 {
     *p = standard;
-    return overlay(p, text, read_own, reason, reason_size);
+    return overlay(p, text, read_own, error);
 }
 
-bool delivery_policy_parse_default(struct delivery_policy *p, const char *text, char *reason,
-                                   size_t reason_size)
+int delivery_policy_parse_default(struct delivery_policy *p, const char *text, struct error *error)
 {
     *p = standard;
-    return overlay(p, text, read_default, reason, reason_size);
+    return overlay(p, text, read_default, error);
 }
 
 struct delivery_policy delivery_policy_in_effect(const struct exchange_meta *topic,
                                                  const struct subscription *s)
 {
+    /* Both texts were checked when they were set. */
     struct delivery_policy p;
-    char reason[256]; /* Both texts were checked when they were set. */
     (void)delivery_policy_parse_default(
-        &p, queue_setting_value(topic->set, topic->set_count, SETTING_DELIVERY_POLICY), reason,
-        sizeof reason);
-    (void)overlay(&p, s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL, read_own, reason,
-                  sizeof reason);
+        &p, queue_setting_value(topic->set, topic->set_count, SETTING_DELIVERY_POLICY), NULL);
+    (void)overlay(&p, s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL, read_own, NULL);
     return p;
 }
 

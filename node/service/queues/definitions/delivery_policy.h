@@ -4,6 +4,7 @@
 #define SERVICE_QUEUES_DEFINITIONS_DELIVERY_POLICY_H
 
 #include "node/cluster/metadata/queues/subscription.h"
+#include "proto/error.h"
 #include <jansson.h>
 
 struct delivery_policy {
@@ -16,10 +17,9 @@ struct delivery_policy {
 };
 
 /* These read the attribute DeliveryPolicy of a subscription and of a topic. NULL is SNS's default. They
- * return false, with the reason, if the text is invalid or cannot be obeyed. */
-bool delivery_policy_parse(struct delivery_policy *p, const char *text, char *reason, size_t reason_size);
-bool delivery_policy_parse_default(struct delivery_policy *p, const char *text, char *reason,
-                                   size_t reason_size);
+ * return 0, or ERR_INVALID_ARGUMENT if the text is invalid or cannot be obeyed. */
+int delivery_policy_parse(struct delivery_policy *p, const char *text, struct error *error);
+int delivery_policy_parse_default(struct delivery_policy *p, const char *text, struct error *error);
 /* Each part that the subscription has replaces that of the topic. `s` may be NULL. */
 struct delivery_policy delivery_policy_in_effect(const struct exchange_meta *topic,
                                                  const struct subscription *s);

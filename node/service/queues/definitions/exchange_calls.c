@@ -46,7 +46,7 @@ static bool check_document(const struct definition_op *op, const struct queue_se
 {
     struct delivery_policy policy;
     if (s->value != NULL && strcmp(s->name, SETTING_DELIVERY_POLICY) == 0)
-        return delivery_policy_parse_default(&policy, s->value, error->message, sizeof error->message);
+        return delivery_policy_parse_default(&policy, s->value, error) == 0;
     return s->value == NULL || strcmp(s->name, SETTING_ACCESS_POLICY) != 0 ||
            policy_check_change(op->session, &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, s->value},
                                error);
@@ -145,9 +145,10 @@ static int evaluate_declare(struct definition_op *op)
     const char *difference = find_difference(e, existing);
     if (difference == NULL)
         return op_keep_exchange(op, existing);
-    return op_confirm(op,
-                      op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent %s for exchange '%s' in vhost '%s'",
-                              difference, op->name, op->vhost));
+    return op_confirm(op, op_fail(op, ERR_DEFINITION_DIFFERS,
+                                  "exchange '%s' in vhost '%s' already exists, and differs in: %s; declare "
+                                  "it as it is, or use another name",
+                                  op->name, op->vhost, difference));
 }
 
 void exchange_declare(const struct session *session, struct definition_req *req,

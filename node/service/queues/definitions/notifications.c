@@ -1,7 +1,7 @@
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/delivery_policy.h"
-#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/result_address.h"
 #include "node/service/removal/removal.h"
 #include "node/session/policy_access.h"
@@ -155,7 +155,7 @@ static bool is_new_argument(const struct subscription *s, const struct subscript
  * binding does not. */
 static int check_own_queue(struct definition_op *op, const struct subscription *s)
 {
-    char reason[256], target[QUEUE_NAME_MAX + 1];
+    char target[QUEUE_NAME_MAX + 1];
     struct delivery_policy policy;
     const struct queue_meta *q = s->is_http ? op_queue(op, s->queue) : NULL;
     if (q == NULL)
@@ -167,7 +167,7 @@ static int check_own_queue(struct definition_op *op, const struct subscription *
         return op_fail(op, ERR_INVALID_ARGUMENT,
                        "RedrivePolicy: first give queue '%s' dead-letter=queue and dead-letter-queue=%s",
                        q->name, s->dead_letter_queue);
-    (void)delivery_policy_parse(&policy, s->arguments[SUBSCRIPTION_DELIVERY], reason, sizeof reason);
+    (void)delivery_policy_parse(&policy, s->arguments[SUBSCRIPTION_DELIVERY], NULL);
     if (is_new_argument(s, former, SUBSCRIPTION_DELIVERY) && policy.rate != 0 &&
         (q->settings.rate == QUEUE_NO_LIMIT || q->settings.rate > policy.rate))
         return op_fail(op, ERR_INVALID_ARGUMENT, "DeliveryPolicy: first give queue '%s' rate=%d", q->name,
@@ -177,18 +177,19 @@ static int check_own_queue(struct definition_op *op, const struct subscription *
 
 int op_check_subscription(struct definition_op *op, const struct binding_meta *binding)
 {
-    char reason[384];
-    struct subscription *s = subscription_check(op->vhost, binding, reason, sizeof reason);
-    int rc = s == NULL                      ? op_fail(op, ERR_INVALID_ARGUMENT, "%s", reason)
-             : s->dead_letter_queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, s->dead_letter_queue)
-                                            : 0;
-    if (s != NULL && rc == 0 &&
-        !topic_admits_receiver(op->service, op->vhost, s->topic, strcmp(s->protocol, "http") != 0))
+    struct error error;
+    struct subscription *s = subscription_check(op->vhost, binding, &error);
+    if (s == NULL)
+        return op_fail(op, ERR_INVALID_ARGUMENT, "%s", error_describe(&error));
+
+    int rc = s->dead_letter_queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, s->dead_letter_queue) : 0;
+    if (rc == 0 && !topic_admits_receiver(op->service, op->vhost, s->topic, strcmp(s->protocol, "http") != 0))
         rc = op_fail(op, ERR_EXCHANGE_DENIED,
                      "the Policy of topic '%s' denies the action Receive to the protocol %s", s->topic,
                      s->protocol);
-    if (s != NULL && rc == 0)
+    if (rc == 0)
         rc = check_own_queue(op, s);
+
     subscription_destroy(s);
     return rc;
 }

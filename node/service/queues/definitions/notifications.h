@@ -18,10 +18,10 @@ enum { SUBSCRIPTION_TOKEN_SIZE = 65 }; /* A token and its digest, with the termi
 void notification_topic_find(const struct session *session, struct definition_req *req, const char *topic,
                              enum acl_operation operation, definition_cb cb);
 
-/* Returns NULL, with the reason, unless binding_add would accept the arguments. subscription_destroy frees
- * the result. */
-struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,
-                                        size_t reason_size);
+/* Returns NULL, with an error, unless binding_add would accept the arguments.
+ * subscription_destroy frees the result. */
+struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding,
+                                        struct error *error);
 
 /* The first two fail with ERR_NOT_FOUND. The first needs the right to describe the topic and the queue, and
  * the others need those of binding_add. */

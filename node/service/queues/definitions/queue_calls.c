@@ -392,8 +392,10 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
         queue_settings_difference(q->management.attributes, q->management.attribute_count,
                                   d->management.attributes, d->compared_attribute_count);
     if (attribute != NULL)
-        return op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent attribute '%s' for queue '%s' in vhost '%s'",
-                       attribute->name, op->name, op->vhost);
+        return op_fail(op, ERR_DEFINITION_DIFFERS,
+                       "queue '%s' in vhost '%s' already exists with another value of the attribute '%s'; "
+                       "use that value, or another name",
+                       op->name, op->vhost, attribute->name);
     if (settings->is_stream != q->settings.is_stream)
         name = "stream";
     if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
@@ -401,7 +403,9 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
                    ? check_effects(op, &q->settings, d->settings, d->setting_count, UINT64_MAX)
                    : 0;
     if (name == NULL)
-        return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
+        return fail_for_queue(
+            op, ERR_DEFINITION_DIFFERS,
+            "it already exists with other flags or arguments; declare it as it is, or use another name");
     const char *value = queue_setting_shown(name, queue_setting_value(q->set, q->set_count, name));
     if (value == NULL)
         value = label_key(name) != NULL ? "" : queue_setting_find(name)->default_value;

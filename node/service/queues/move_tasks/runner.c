@@ -43,6 +43,8 @@ struct move_task_runner {
 };
 
 /* A run always waits for exactly one of `timer`, `inspection` and `change`. */
+enum { STORED_MESSAGE_MAX = 511 }; /* The bytes of a failed task's message that the metadata keeps. */
+
 struct task_run {
     struct move_task_runner
         *runner; /* NULL once that is destroyed. The pending callback then frees the run. */
@@ -67,8 +69,7 @@ struct task_run {
      * scans its ranges again, and fails at the first such message. */
     bool may_have_returns;
     uint64_t step_started_ns;
-    int error;
-    char error_message[512];
+    struct error error; /* Why the task fails. Its code is 0 until then. */
 };
 
 static void on_step(struct env_timer *timer);
@@ -105,19 +106,13 @@ static void continue_in(struct task_run *r, uint64_t delay_ns)
         free(r);
 }
 
-static void set_error(struct task_run *r, int error, const char *message)
-{
-    r->error = error;
-    snprintf(r->error_message, sizeof(r->error_message), "%.*s", (int)sizeof(r->error_message) - 1, message);
-}
-
 /* The messages on their way to a deleted target return to the queue, where the task has passed them. */
 static bool check_last_target(struct task_run *r)
 {
-    if (r->error == 0 && r->target_id != 0 &&
+    if (r->error.code == 0 && r->target_id != 0 &&
         metadata_queue_was_deleted(view_metadata(r->runner->service), r->target_id))
-        set_error(r, ERR_UNKNOWN_QUEUE, "the target has been deleted");
-    return r->error == 0;
+        (void)error_set(&r->error, ERR_UNKNOWN_QUEUE, "the target has been deleted");
+    return r->error.code == 0;
 }
 
 static void scan_again(struct task_run *r)
@@ -134,7 +129,7 @@ static void scan_again(struct task_run *r)
 static void on_stored(struct cluster_op *change)
 {
     struct task_run *r = container_of(change, struct task_run, change);
-    if (r->runner != NULL && change->status == 0 && r->error != 0)
+    if (r->runner != NULL && change->status == 0 && r->error.code != 0)
         r->runner->failures++;
     continue_in(r, change->status == 0 ? 0 : RETRY_DELAY_MS * NS_PER_MS);
 }
@@ -160,23 +155,28 @@ static void store_result(struct task_run *r, Flotilla__MoveTaskRecord *task)
     check_last_target(r);
     /* The count is final when the moving messages have arrived, or have returned from a deleted target. */
     if (r->inspection.stats.moving > r->inspection.stats.waiting && task->state == MOVE_TASK_RUNNING &&
-        (r->error == 0 || r->error == ERR_UNKNOWN_QUEUE)) {
+        (r->error.code == 0 || r->error.code == ERR_UNKNOWN_QUEUE)) {
         r->arrival_poll_ms = backoff_next(ARRIVAL_POLL_MS, RETRY_DELAY_MS, r->arrival_poll_ms);
         continue_in(r, r->arrival_poll_ms * NS_PER_MS);
         return;
     }
-    if (r->may_have_returns && r->error == 0 && task->state == MOVE_TASK_RUNNING) {
+    if (r->may_have_returns && r->error.code == 0 && task->state == MOVE_TASK_RUNNING) {
         scan_again(r);
         continue_in(r, 0);
         return;
     }
     task->moved = move_task_progress(task, &r->inspection.stats);
-    task->state = r->error != 0                        ? MOVE_TASK_FAILED
-                  : task->state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
-                                                       : MOVE_TASK_COMPLETED;
+    if (r->error.code != 0)
+        task->state = MOVE_TASK_FAILED;
+    else if (task->state == MOVE_TASK_CANCELING)
+        task->state = MOVE_TASK_CANCELED;
+    else
+        task->state = MOVE_TASK_COMPLETED;
     task->n_end_offsets = task->n_partitions = task->n_offsets = 0; /* The metadata keeps ten ended tasks. */
-    task->error = r->error;
-    task->error_message = r->error_message;
+    task->error = r->error.code;
+    r->error.message[STORED_MESSAGE_MAX] = '\0';
+    task->error_message = r->error.message;
+
     cluster_submit(r->runner->service->cluster, &r->change,
                    METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
@@ -190,7 +190,7 @@ static void on_described(struct inspect_req *inspection, int status)
         return;
     }
     Flotilla__MoveTaskRecord task = *queue_active_move_task(q);
-    if (r->error != 0 || task.state == MOVE_TASK_CANCELING || !r->is_counting)
+    if (r->error.code != 0 || task.state == MOVE_TASK_CANCELING || !r->is_counting)
         store_result(r, &task);
     else if (task.is_counting)
         store_counts(r, &task);
@@ -204,7 +204,7 @@ static void on_scan_failed(struct task_run *r, int status)
 {
     if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED && status != ERR_NOT_ENOUGH_REPLICAS &&
         status != ERR_SHUTTING_DOWN && status != ERR_NOT_PRIMARY)
-        set_error(r, status, r->inspection.error->message);
+        (void)error_set(&r->error, status, "%s", r->inspection.error->message);
     if (status == ERR_QUEUE_STATE_FULL && r->may_have_returns) /* Returned messages are open. */
         scan_again(r);
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
@@ -280,13 +280,15 @@ static void count(struct task_run *r, struct scan_cursor range)
 static void on_message(struct inspect_req *inspection, const struct scanned_message *m)
 {
     struct task_run *r = container_of(inspection, struct task_run, inspection);
-    if (r->origin[0] != '\0' || r->error != 0 || m->state == MESSAGE_LEASED || m->state == MESSAGE_MOVING)
+    if (r->origin[0] != '\0' || r->error.code != 0 || m->state == MESSAGE_LEASED ||
+        m->state == MESSAGE_MOVING)
         return;
     r->search_offset = r->pass_offset = m->ref.offset;
     const struct record_header *h = message_header(&m->record, HEADER_DEAD_QUEUE);
     if (h == NULL || h->value_size == 0 || h->value_size > QUEUE_NAME_MAX ||
         memchr(h->value, 0, h->value_size) != NULL)
-        set_error(r, ERR_NO_ROUTE, "a message is not a dead letter; start a task with a target");
+        (void)error_set(&r->error, ERR_NO_ROUTE,
+                        "a message is not a dead letter; start a task with a target");
     else
         snprintf(r->origin, sizeof(r->origin), "%.*s", (int)h->value_size, (const char *)h->value);
 }
@@ -342,11 +344,9 @@ static void redrive(struct task_run *r, const char *vhost, const char *name, str
 {
     struct service *s = r->runner->service;
     const struct queue_meta *target = metadata_queue(view_metadata(s), vhost, name);
-    if (check_last_target(r) && target == NULL) {
-        r->error = ERR_UNKNOWN_QUEUE;
-        snprintf(r->error_message, sizeof(r->error_message), "the target '%s' does not exist", name);
-    }
-    if (r->error != 0) {
+    if (check_last_target(r) && target == NULL)
+        (void)error_set(&r->error, ERR_UNKNOWN_QUEUE, "the target '%s' does not exist", name);
+    if (r->error.code != 0) {
         continue_in(r, 0);
         return;
     }
@@ -384,7 +384,7 @@ static void on_step(struct env_timer *timer)
     /* A node with stale metadata could miss a cancellation, or a right. */
     if (!view_is_current(runner->service) || !access_is_ready(&runner->service->sessions))
         continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
-    else if (r->error != 0 || task->state == MOVE_TASK_CANCELING || !has_range)
+    else if (r->error.code != 0 || task->state == MOVE_TASK_CANCELING || !has_range)
         queue_describe(&runner->session, &r->inspection, r->queue_id, false, on_described);
     else if (r->is_counting)
         count(r, range);

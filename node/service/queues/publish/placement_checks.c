@@ -117,7 +117,7 @@ static int admit_headers(struct placement_attempt *a)
     rights.own_count = pub->own_header_count;
     int status = rights.is_routed && !rights.is_import ? authorize_reported_origin(a) : 0;
     if (status == 0 && !a->is_imported)
-        status = admission_check_numbers(admitted, a->placer->error.message, sizeof a->placer->error.message);
+        status = admission_check_numbers(admitted, &a->placer->error);
     if (status != 0)
         return status;
     if (pub->has_user_property && !admission_accepts_user(&rights, admitted))

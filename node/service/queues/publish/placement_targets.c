@@ -39,11 +39,8 @@ int attempt_fit_to_topic(struct placement_attempt *a, const struct topic_meta *t
             a, ERR_INVALID_ARGUMENT,
             "a topic checks neither ids nor conditions within a transaction; send the message outside it");
 
-    struct error *error = &a->placer->error;
-    error->code = admission_authorize_subjects(a->session, topic, &a->placement->record,
-                                               a->publication->topic.is_captured, error->message,
-                                               sizeof error->message);
-    return error->code;
+    return admission_authorize_subjects(a->session, topic, &a->placement->record,
+                                        a->publication->topic.is_captured, &a->placer->error);
 }
 
 int attempt_add_contract(struct placement_attempt *a, const struct contract_owner *owner)

@@ -64,7 +64,7 @@ struct sequencer {
     size_t sent_groups; /* The first so many groups are in flight, or their outcome is unknown. */
     bool is_repeated;   /* They have been sent more than once. */
     bool knows_end, is_open, has_written;
-    int status; /* The error that has stopped the sequencer. */
+    int status;            /* The error that has stopped the sequencer. */
     struct error *failure; /* Explains it. NULL while `status` is 0. */
     bool is_reporting, is_destroyed;
     char topic[];
@@ -193,11 +193,11 @@ static void on_placed(void *data, uint64_t sequence, const struct placement *pla
     s->max_batch_bytes = placement->targets[0].max_batch_bytes;
     if (placement->targets[0].log_id != s->client.log_id)
         fail_group(s->filling, ERR_LEADER_NOT_AVAILABLE, "the topic has been deleted and created again");
-    char message[200];
-    int status = admission_check_producer(&placement->record, placement->targets[0].dedup_window_ms, message,
-                                          sizeof message);
-    if (status != 0)
-        fail_group(s->filling, status, message);
+
+    struct error error;
+    if (admission_check_producer(&placement->record, placement->targets[0].dedup_window_ms, &error) != 0)
+        fail_group(s->filling, error.code, error_describe(&error));
+
     struct record record = placement->record;
     if (s->filling->builder.count == 0)
         s->filling->timestamp_ms = choose_timestamp(s, s->filling->timestamp_ms, record.timestamp_ms);

@@ -10,7 +10,7 @@
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define QUORUM          "'x-queue-type': 'quorum'"
 
-static char reason[POLICY_REASON_SIZE];
+static struct error rejection;
 
 /* Parses JSON that has single quotes. */
 static json_t *parse(const char *format, const char *part)
@@ -39,7 +39,7 @@ static json_t *policy_of(const char *definition)
 
 static json_t *import(const char *definition, bool is_operator)
 {
-    json_t *policy = policy_of(definition), *body = rabbitmq_policy_import(policy, is_operator, reason);
+    json_t *policy = policy_of(definition), *body = rabbitmq_policy_import(policy, is_operator, &rejection);
     json_decref(policy);
     return body;
 }
@@ -93,13 +93,13 @@ static void test_edited_policy_shows_its_new_value_and_its_hints(void **state)
 /* Fails unless reading the policy in RabbitMQ's form and writing it back keeps its effect and that form. */
 static void assert_survives_round_trip(const json_t *body)
 {
-    json_t *read = rabbitmq_policy_export(body), *written = rabbitmq_policy_import(read, false, reason);
+    json_t *read = rabbitmq_policy_export(body), *written = rabbitmq_policy_import(read, false, &rejection);
     json_t *read_again = written != NULL ? rabbitmq_policy_export(written) : NULL;
     if (!json_equal(json_object_get(written, "settings"), json_object_get(body, "settings")) ||
         !json_equal(json_object_get(written, "apply_to"), json_object_get(body, "apply_to")) ||
         !json_equal(read, read_again))
         fail_msg("%s reads as %s, and then is %s", json_dumps(body, 0), json_dumps(read, 0),
-                 written != NULL ? json_dumps(written, 0) : reason);
+                 written != NULL ? json_dumps(written, 0) : rejection.message);
     json_decref(read);
     json_decref(written);
     json_decref(read_again);
@@ -172,7 +172,7 @@ static void test_written_back_policy_implies_as_much_as_before(void **state)
     (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         json_t *body = parse("{%s}", cases[i]), *read = rabbitmq_policy_export(body);
-        json_t *written = rabbitmq_policy_import(read, false, reason);
+        json_t *written = rabbitmq_policy_import(read, false, &rejection);
         assert_non_null(written);
         assert_int_equal(json_is_false(json_object_get(written, "implies")), i % 2);
         json_decref(written);
@@ -243,8 +243,8 @@ static void test_definitions_that_cannot_be_honoured_are_rejected(void **state)
                                            {"'flotilla-webhook-url': 'http://a'", "belongs to one queue"}};
     (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++)
-        if (import(cases[i][0], false) != NULL || strstr(reason, cases[i][1]) == NULL)
-            fail_msg("%s: %s", cases[i][0], reason);
+        if (import(cases[i][0], false) != NULL || strstr(rejection.message, cases[i][1]) == NULL)
+            fail_msg("%s: %s", cases[i][0], rejection.message);
     assert_null(import("'dead-letter-exchange': 'e'", true));
 }
 
