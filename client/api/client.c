@@ -21,6 +21,11 @@ int client_error(char *error, size_t error_size, int status, const char *format,
     return status;
 }
 
+int client_report(int status, const struct error *cause, char *error, size_t error_size)
+{
+    return client_error(error, error_size, status, "%s", status != 0 ? error_describe(cause) : "");
+}
+
 int client_return(int result, char *error, size_t error_size)
 {
     return result >= 0 ? result : client_error(error, error_size, result, "%s", error_text(result));
@@ -169,8 +174,11 @@ static int add_environment(struct flotilla_options *options, const char *bootstr
     /* A list that is cut off here is only compared with the context's. */
     snprintf(profile->bootstrap, sizeof(profile->bootstrap), "%s", bootstrap != NULL ? bootstrap : "");
     profile->has_token_cb = has_token;
-    if (!client_context_resolve(profile, NULL, error, error != NULL ? error_size : 0))
-        return ERR_INVALID_ARGUMENT;
+
+    struct error cause;
+    if (!client_context_resolve(profile, NULL, &cause))
+        return client_report(ERR_INVALID_ARGUMENT, &cause, error, error_size);
+
     if (has_password)
         profile->password_file[0] = '\0';
     return client_profile_to_options(profile, options, error, error_size);
@@ -192,14 +200,13 @@ static int start_driver(struct flotilla_client *client, const struct flotilla_op
                         size_t error_size)
 {
     struct client_security security;
-    char message[2 * OPTION_PATH_SIZE] = "";
+    struct error cause;
 
     const char *problem = client_security_from(&security, options);
-    int rc = problem != NULL
-                 ? ERR_INVALID_ARGUMENT
-                 : driver_create(&client->driver, &client->settings, &security, message, sizeof(message));
+    int rc = problem != NULL ? error_set(&cause, ERR_INVALID_ARGUMENT, "%s", problem)
+                             : driver_create(&client->driver, &client->settings, &security, &cause);
     client_security_wipe(&security);
-    return client_error(error, error_size, rc, "%s", problem != NULL ? problem : message);
+    return client_report(rc, &cause, error, error_size);
 }
 
 static int client_create(struct flotilla_client **out, const char *bootstrap,

@@ -26,6 +26,9 @@ int client_public_error(int code);
 /* Formats a message into `error` unless it is NULL. Returns the public code for `status`. */
 int client_error(char *error, size_t error_size, int status, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Passes the result of an internal function to the application. Works like client_error with the message of
+ * `cause`, which is not read if `status` is 0. */
+int client_report(int status, const struct error *cause, char *error, size_t error_size);
 /* Returns `result` if it is not negative. Otherwise works like client_error with the code's standard text. */
 int client_return(int result, char *error, size_t error_size);
 /* Copies a struct that starts with `struct_size` from the application, whose headers may be older or newer.

@@ -108,18 +108,18 @@ static int check_record(const char *topic, const struct flotilla_new_record *r, 
 /* Validates the application's record and completes `record` from it. The header structs are copied to
  * `on_stack`, or to the heap if they do not fit; record_free releases them. Returns 0 or an error. */
 static int record_fill(struct accumulator_record *record, struct record_header on_stack[HEADERS_ON_STACK],
-                       const struct flotilla_new_record *given)
+                       const struct flotilla_new_record *given, char *error, size_t error_size)
 {
     struct flotilla_new_record r;
     struct record_header *copies = on_stack;
-    int rc = client_copy_struct(&r, sizeof(r), given, record->error, record->error_size);
+    int rc = client_copy_struct(&r, sizeof(r), given, error, error_size);
 
     if (rc == 0)
-        rc = check_record(record->topic, &r, record->error, record->error_size);
+        rc = check_record(record->topic, &r, error, error_size);
     if (rc != 0)
         return rc;
     if (r.header_count > HEADERS_ON_STACK && (copies = calloc(r.header_count, sizeof(*copies))) == NULL)
-        return client_return(ERR_OUT_OF_MEMORY, record->error, record->error_size);
+        return client_return(ERR_OUT_OF_MEMORY, error, error_size);
     for (size_t i = 0; i < r.header_count; i++)
         copies[i] = (struct record_header){r.headers[i].key, r.headers[i].key_size, r.headers[i].value,
                                            r.headers[i].value_size};
@@ -145,14 +145,14 @@ int flotilla_produce(struct flotilla_producer *producer, const char *topic, int3
                      const struct flotilla_new_record *record, char *error, size_t error_size)
 {
     struct record_header on_stack[HEADERS_ON_STACK];
-    struct accumulator_record r = {
-        .topic = topic, .partition = partition, .error = error, .error_size = error_size};
+    struct error cause;
+    struct accumulator_record r = {.topic = topic, .partition = partition, .error = &cause};
     int rc = client_check_process(producer->client, error, error_size);
 
     if (rc == 0)
-        rc = record_fill(&r, on_stack, record);
-    if (rc == 0)
-        rc = accumulator_append(producer->accumulator, &r);
+        rc = record_fill(&r, on_stack, record, error, error_size);
+    if (rc == 0 && (rc = accumulator_append(producer->accumulator, &r)) != 0)
+        rc = client_report(rc, &cause, error, error_size);
     record_free(&r, on_stack);
     return client_public_error(rc);
 }
@@ -162,15 +162,16 @@ int flotilla_produce_sync(struct flotilla_producer *producer, const char *topic,
                           size_t error_size)
 {
     struct record_header on_stack[HEADERS_ON_STACK];
-    struct accumulator_record r = {
-        .topic = topic, .partition = partition, .error = error, .error_size = error_size};
+    struct error cause;
+    struct accumulator_record r = {.topic = topic, .partition = partition, .error = &cause};
     int64_t written = -1;
     int rc = client_check_may_block(producer->client, error, error_size);
 
     if (rc == 0)
-        rc = record_fill(&r, on_stack, record);
+        rc = record_fill(&r, on_stack, record, error, error_size);
     if (rc == 0)
-        rc = accumulator_append_and_wait(producer->accumulator, &r, &written);
+        rc = client_report(accumulator_append_and_wait(producer->accumulator, &r, &written), &cause, error,
+                           error_size);
     record_free(&r, on_stack);
     if (offset != NULL)
         *offset = written;
@@ -202,7 +203,10 @@ int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms, 
 
     if (forked != 0)
         return forked;
-    return client_public_error(accumulator_flush(producer->accumulator, timeout_ms, error, error_size));
+
+    struct error cause;
+    int rc = accumulator_flush(producer->accumulator, timeout_ms, &cause);
+    return rc != 0 ? client_report(rc, &cause, error, error_size) : 0;
 }
 
 uint64_t flotilla_producer_pending(const struct flotilla_producer *producer)

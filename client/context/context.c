@@ -45,32 +45,33 @@ static bool is_valid_name(const char *name)
            !has_suffix(name) && strcmp(name, CLIENT_CONTEXT_NONE) != 0;
 }
 
-static bool context_path(char path[PATH_MAX], const char *name, char *error, size_t error_size)
+static bool context_path(char path[PATH_MAX], const char *name, struct error *error)
 {
     char entry[CLIENT_CONTEXT_NAME_SIZE + 16];
     if (!is_valid_name(name)) {
-        snprintf(error, error_size,
-                 "invalid context name \"%.80s\": use 1 to 64 of a-z A-Z 0-9 . _ - , but not none, .NAME or "
-                 "NAME.json",
-                 name);
+        (void)error_set(
+            error, ERR_INVALID_ARGUMENT,
+            "invalid context name \"%.80s\": use 1 to 64 of a-z A-Z 0-9 . _ - , but not none, .NAME or "
+            "NAME.json",
+            name);
         return false;
     }
     snprintf(entry, sizeof(entry), "contexts/%s%s", name, suffix);
     if (!config_path(path, entry)) {
-        snprintf(error, error_size, "%s", no_home);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "%s", no_home);
         return false;
     }
     return true;
 }
 
-static bool existing_path(char path[PATH_MAX], const char *name, char *error, size_t error_size)
+static bool existing_path(char path[PATH_MAX], const char *name, struct error *error)
 {
-    if (!context_path(path, name, error, error_size)) {
+    if (!context_path(path, name, error)) {
         return false;
     }
     if (access(path, F_OK) != 0 && errno == ENOENT) {
-        snprintf(error, error_size, "there is no context %s. List contexts with `flotilla context list`",
-                 name);
+        (void)error_set(error, ERR_NOT_FOUND,
+                        "there is no context %s. List contexts with `flotilla context list`", name);
         return false;
     }
     return true;
@@ -79,40 +80,38 @@ static bool existing_path(char path[PATH_MAX], const char *name, char *error, si
 bool client_context_exists(const char *name)
 {
     char path[PATH_MAX];
-    return existing_path(path, name, NULL, 0);
+    return existing_path(path, name, NULL);
 }
 
-bool client_context_load(struct client_profile *profile, const char *name, char *error, size_t error_size)
+bool client_context_load(struct client_profile *profile, const char *name, struct error *error)
 {
     char path[PATH_MAX];
     if (strchr(name, '/') != NULL || has_suffix(name)) {
-        return client_profile_load(profile, name, error, error_size);
+        return client_profile_load(profile, name, error);
     }
-    return existing_path(path, name, error, error_size) &&
-           client_profile_load(profile, path, error, error_size);
+    return existing_path(path, name, error) && client_profile_load(profile, path, error);
 }
 
-bool client_context_save(const struct client_profile *profile, const char *name, char *error,
-                         size_t error_size)
+bool client_context_save(const struct client_profile *profile, const char *name, struct error *error)
 {
     char path[PATH_MAX];
-    if (!context_path(path, name, error, error_size)) {
+    if (!context_path(path, name, error)) {
         return false;
     }
     create_parents(path);
-    return client_profile_save(profile, path, error, error_size);
+    return client_profile_save(profile, path, error);
 }
 
-bool client_context_delete(const char *name, char *error, size_t error_size)
+bool client_context_delete(const char *name, struct error *error)
 {
     char path[PATH_MAX], current[CLIENT_CONTEXT_NAME_SIZE];
     client_context_current(current);
-    if (!existing_path(path, name, error, error_size) ||
-        (strcmp(current, name) == 0 && !client_context_use(CLIENT_CONTEXT_NONE, error, error_size))) {
+    if (!existing_path(path, name, error) ||
+        (strcmp(current, name) == 0 && !client_context_use(CLIENT_CONTEXT_NONE, error))) {
         return false;
     }
     if (unlink(path) != 0) {
-        snprintf(error, error_size, "cannot delete %s: %s", path, strerror(errno));
+        (void)error_set(error, error_from_errno(errno), "cannot delete %s: %s", path, strerror(errno));
         return false;
     }
     return true;
@@ -151,31 +150,31 @@ void client_context_current(char name[CLIENT_CONTEXT_NAME_SIZE])
     }
 }
 
-bool client_context_use(const char *name, char *error, size_t error_size)
+bool client_context_use(const char *name, struct error *error)
 {
     char path[PATH_MAX];
-    if (strcmp(name, CLIENT_CONTEXT_NONE) != 0 && !existing_path(path, name, error, error_size)) {
+    if (strcmp(name, CLIENT_CONTEXT_NONE) != 0 && !existing_path(path, name, error)) {
         return false;
     }
     if (!config_path(path, "current")) {
-        snprintf(error, error_size, "%s", no_home);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "%s", no_home);
         return false;
     }
     create_parents(path);
-    return client_write_private_file(path, name, error, error_size);
+    return client_write_private_file(path, name, error);
 }
 
 /* ---- choosing the cluster and the credentials ---- */
 
-static bool add_variables(struct client_profile *profile, char *error, size_t error_size)
+static bool add_variables(struct client_profile *profile, struct error *error)
 {
     struct client_profile variables = {0};
     for (size_t i = 0; i < CLIENT_PROFILE_FIELDS; i++) {
         const struct client_profile_field *f = &client_profile_fields[i];
         const char *value = secure_getenv(f->variable);
         if (value != NULL && !client_profile_set(&variables, f, value)) {
-            snprintf(error, error_size, "%s must have 1 to %d characters", f->variable,
-                     CLIENT_PROFILE_TEXT_SIZE - 1);
+            (void)error_set(error, ERR_INVALID_ARGUMENT, "%s must have 1 to %d characters", f->variable,
+                            CLIENT_PROFILE_TEXT_SIZE - 1);
             return false;
         }
     }
@@ -183,7 +182,7 @@ static bool add_variables(struct client_profile *profile, char *error, size_t er
     return true;
 }
 
-static bool add_context(struct client_profile *profile, const char *chosen, char *error, size_t error_size)
+static bool add_context(struct client_profile *profile, const char *chosen, struct error *error)
 {
     char current[CLIENT_CONTEXT_NAME_SIZE];
     struct client_profile context;
@@ -195,7 +194,7 @@ static bool add_context(struct client_profile *profile, const char *chosen, char
     if (strcmp(name, CLIENT_CONTEXT_NONE) == 0) {
         return true;
     }
-    if (!client_context_load(&context, name, error, error_size)) {
+    if (!client_context_load(&context, name, error)) {
         return false;
     }
     profile->skipped_context =
@@ -206,17 +205,17 @@ static bool add_context(struct client_profile *profile, const char *chosen, char
     return true;
 }
 
-bool client_context_resolve(struct client_profile *profile, const char *name, char *error, size_t error_size)
+bool client_context_resolve(struct client_profile *profile, const char *name, struct error *error)
 {
     const bool has_own_addresses = profile->bootstrap[0] != 0;
     const char *variable = secure_getenv("FLOTILLA_CONTEXT");
-    if ((name == NULL && !add_variables(profile, error, error_size)) ||
-        !add_context(profile, name, error, error_size)) {
+    if ((name == NULL && !add_variables(profile, error)) || !add_context(profile, name, error)) {
         return false;
     }
     if (profile->skipped_context && !has_own_addresses && variable != NULL && variable[0] != 0) {
-        snprintf(error, error_size,
-                 "FLOTILLA_BOOTSTRAP and FLOTILLA_CONTEXT name different addresses; unset one of them");
+        (void)error_set(
+            error, ERR_INVALID_ARGUMENT,
+            "FLOTILLA_BOOTSTRAP and FLOTILLA_CONTEXT name different addresses; unset one of them");
         return false;
     }
     if (profile->bootstrap[0] == 0) {

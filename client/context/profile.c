@@ -87,14 +87,14 @@ json_t *client_profile_json(const struct client_profile *profile)
     return root;
 }
 
-bool client_write_private_file(const char *path, const char *text, char *error, size_t error_size)
+bool client_write_private_file(const char *path, const char *text, struct error *error)
 {
     char temporary[PATH_MAX + 8];
     snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
     int fd = mkstemp(temporary);
     bool ok = fd >= 0 && dprintf(fd, "%s\n", text) > 0 && fsync(fd) == 0 && rename(temporary, path) == 0;
     if (!ok) {
-        snprintf(error, error_size, "cannot write %s: %s", path, strerror(errno));
+        (void)error_set(error, error_from_errno(errno), "cannot write %s: %s", path, strerror(errno));
     }
     if (fd >= 0) {
         close(fd);
@@ -105,17 +105,17 @@ bool client_write_private_file(const char *path, const char *text, char *error, 
     return ok;
 }
 
-bool client_profile_save(const struct client_profile *profile, const char *path, char *error,
-                         size_t error_size)
+bool client_profile_save(const struct client_profile *profile, const char *path, struct error *error)
 {
     json_t *root = client_profile_json(profile);
     char *text = json_dumps(root, JSON_INDENT(2));
     json_decref(root);
     if (text == NULL) {
-        snprintf(error, error_size, "cannot write %s: a name or path is not valid UTF-8", path);
+        (void)error_set(error, ERR_INVALID_CONFIG, "cannot write %s: a name or path is not valid UTF-8",
+                        path);
         return false;
     }
-    bool ok = client_write_private_file(path, text, error, error_size);
+    bool ok = client_write_private_file(path, text, error);
     free(text);
     return ok;
 }
@@ -137,25 +137,24 @@ static bool store_entry(struct client_profile *profile, const char *key, const j
 }
 
 /* An unknown key is an error, because a misspelled "ca_file" would otherwise turn TLS off. */
-static bool store_entries(struct client_profile *profile, json_t *root, const char *path, char *error,
-                          size_t error_size)
+static bool store_entries(struct client_profile *profile, json_t *root, const char *path, struct error *error)
 {
     const char *key;
     json_t *value;
     json_object_foreach (root, key, value) {
         if (!store_entry(profile, key, value)) {
-            snprintf(error, error_size, "%s: \"%.64s\" is not a field of a context, or its value is invalid",
-                     path, key);
+            (void)error_set(error, ERR_INVALID_CONFIG,
+                            "%s: \"%.64s\" is not a field of a context, or its value is invalid", path, key);
             return false;
         }
     }
     if (profile->bootstrap[0] == 0) {
-        snprintf(error, error_size, "%s: the field \"bootstrap\" is missing", path);
+        (void)error_set(error, ERR_INVALID_CONFIG, "%s: the field \"bootstrap\" is missing", path);
     }
     return profile->bootstrap[0] != 0;
 }
 
-bool client_profile_load(struct client_profile *profile, const char *path, char *error, size_t error_size)
+bool client_profile_load(struct client_profile *profile, const char *path, struct error *error)
 {
     char copy[PATH_MAX], directory[PATH_MAX];
     json_error_t problem;
@@ -163,20 +162,22 @@ bool client_profile_load(struct client_profile *profile, const char *path, char 
     snprintf(copy, sizeof(copy), "%s", path);
     FILE *file = realpath(dirname(copy), directory) != NULL ? fopen(path, "re") : NULL;
     if (file == NULL) {
-        snprintf(error, error_size, "cannot read %s: %s", path, strerror(errno));
+        (void)error_set(error, error_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
         return false;
     }
     json_t *root = json_loadf(file, JSON_REJECT_DUPLICATES, &problem);
     fclose(file);
     if (root == NULL) {
         /* jansson's message quotes the file, which may be a password file that was named by mistake. */
-        snprintf(error, error_size, "%s is not a context: invalid JSON in line %d", path, problem.line);
+        (void)error_set(error, ERR_INVALID_CONFIG, "%s is not a context: invalid JSON in line %d", path,
+                        problem.line);
         return false;
     }
-    bool ok = store_entries(profile, root, path, error, error_size);
+    bool ok = store_entries(profile, root, path, error);
     json_decref(root);
     if (ok && !client_profile_anchor(profile, directory)) {
-        snprintf(error, error_size, "%s: a path is longer than %d bytes", path, CLIENT_PROFILE_TEXT_SIZE - 1);
+        (void)error_set(error, ERR_INVALID_CONFIG, "%s: a path is longer than %d bytes", path,
+                        CLIENT_PROFILE_TEXT_SIZE - 1);
         return false;
     }
     return ok;

@@ -7,6 +7,7 @@
 #define CLIENT_CONTEXT_PROFILE_H
 
 #include "flotilla.h"
+#include "proto/error.h"
 #include <jansson.h>
 #include <stdbool.h>
 
@@ -55,16 +56,16 @@ bool client_profile_anchor(struct client_profile *profile, const char *directory
 /* Returns the fields that are set, in the format of a profile's file, or NULL if one is not valid UTF-8. */
 json_t *client_profile_json(const struct client_profile *profile);
 /* Writes a profile's file atomically, with mode 0600. Paths are written as they are, and a relative one will
- * be read as relative to the file. This function and the next return false after writing a message to
- * `error`. */
-bool client_profile_save(const struct client_profile *profile, const char *path, char *error,
-                         size_t error_size);
+ * be read as relative to the file. This function and the next return false after setting `error`. */
+bool client_profile_save(const struct client_profile *profile, const char *path, struct error *error);
 /* Reads a profile's file. All paths in the result are absolute. */
-bool client_profile_load(struct client_profile *profile, const char *path, char *error, size_t error_size);
+bool client_profile_load(struct client_profile *profile, const char *path, struct error *error);
 
 /* Initializes a profile with the options in client_profile_fields. */
 void client_profile_from_options(struct client_profile *profile, const struct flotilla_options *options);
-/* Sets the option of each field that is set. Returns 0 or an error of flotilla_options_set. */
+/* This function and the next stand in for public functions, and report errors as those do.
+ *
+ * Sets the option of each field that is set. Returns 0 or an error of flotilla_options_set. */
 int client_profile_to_options(const struct client_profile *profile, struct flotilla_options *options,
                               char *error, size_t error_size);
 /* Works like flotilla_client_create, but first adds the TLS and login options of `profile` to `options`. Both
@@ -73,8 +74,8 @@ int client_profile_connect(struct flotilla_client **client, const char *bootstra
                            const struct client_profile *profile, struct flotilla_options *options,
                            char *error, size_t error_size);
 
-/* Replaces the file at `path` with `text` atomically and durably, with mode 0600. Returns false after writing
- * a message to `error`. */
-bool client_write_private_file(const char *path, const char *text, char *error, size_t error_size);
+/* Replaces the file at `path` with `text` atomically and durably, with mode 0600. Returns false after setting
+ * `error`. */
+bool client_write_private_file(const char *path, const char *text, struct error *error);
 
 #endif

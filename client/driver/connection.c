@@ -276,13 +276,13 @@ void driver_connection_open(void *data, uint32_t number, const char *host, uint1
     struct driver *driver = data;
     struct driver_connection *c = connection_get(driver, number);
     struct sockaddr_storage address;
-    char error[CORE_MESSAGE_SIZE];
+    struct error error;
 
     c->is_busy = true;
     if (driver->tls != NULL) {
-        if (!client_tls_refresh(driver->tls, error, sizeof(error)))
+        if (!client_tls_refresh(driver->tls, &error))
             core_log(driver->core, FLOTILLA_LOG_WARNING,
-                     "msg=\"keeping the previous certificates\" reason=\"%s\"", error);
+                     "msg=\"keeping the previous certificates\" reason=\"%s\"", error_describe(&error));
         c->tls = client_tls_session_create(driver->tls, host);
     }
     if (is_numeric(host, port, &address))

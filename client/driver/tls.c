@@ -98,35 +98,37 @@ static int on_verify(int is_valid, X509_STORE_CTX *verification)
     return 1;
 }
 
-static bool context_load_files(SSL_CTX *context, const struct watched_file *files, char *error,
-                               size_t error_size)
+static bool context_load_files(SSL_CTX *context, const struct watched_file *files, struct error *error)
 {
     const char *ca = files[CA_FILE].path, *cert = files[CERT_FILE].path, *key = files[KEY_FILE].path;
 
     if (ca[0] == '\0' && SSL_CTX_set_default_verify_paths(context) != 1)
-        snprintf(error, error_size, "cannot load the system's CA certificates: %s", openssl_reason());
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "cannot load the system's CA certificates: %s",
+                        openssl_reason());
     else if (ca[0] != '\0' && SSL_CTX_load_verify_file(context, ca) != 1)
-        snprintf(error, error_size, "cannot load CA certificates from %s: %s", ca, openssl_reason());
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "cannot load CA certificates from %s: %s", ca,
+                        openssl_reason());
     else if (cert[0] != '\0' && SSL_CTX_use_certificate_chain_file(context, cert) != 1)
-        snprintf(error, error_size, "cannot load the client certificate from %s: %s", secret_safe_path(cert),
-                 openssl_reason());
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "cannot load the client certificate from %s: %s",
+                        secret_safe_path(cert), openssl_reason());
     else if (cert[0] != '\0' && (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 ||
                                  SSL_CTX_check_private_key(context) != 1))
-        snprintf(error, error_size,
-                 "cannot load the key from %s: %s; it must match the certificate and have no passphrase",
-                 secret_safe_path(key), openssl_reason());
+        (void)error_set(
+            error, ERR_INVALID_ARGUMENT,
+            "cannot load the key from %s: %s; it must match the certificate and have no passphrase",
+            secret_safe_path(key), openssl_reason());
     else
         return true;
     return false;
 }
 
 /* Replaces the context with one that holds the current files. Sessions keep their old context alive. */
-static bool context_replace(struct client_tls *tls, char *error, size_t error_size)
+static bool context_replace(struct client_tls *tls, struct error *error)
 {
     ERR_clear_error();
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     if (context == NULL) {
-        snprintf(error, error_size, "cannot initialize OpenSSL: %s", openssl_reason());
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "cannot initialize OpenSSL: %s", openssl_reason());
         ERR_clear_error();
         return false;
     }
@@ -138,7 +140,7 @@ static bool context_replace(struct client_tls *tls, char *error, size_t error_si
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context),
                                 X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
-    bool is_loaded = context_load_files(context, tls->files, error, error_size);
+    bool is_loaded = context_load_files(context, tls->files, error);
     ERR_clear_error();
     SSL_CTX_free(is_loaded ? tls->context : context);
     if (is_loaded)
@@ -163,12 +165,12 @@ static bool files_changed(struct client_tls *tls)
     return changed;
 }
 
-bool client_tls_refresh(struct client_tls *tls, char *error, size_t error_size)
+bool client_tls_refresh(struct client_tls *tls, struct error *error)
 {
-    return !files_changed(tls) || context_replace(tls, error, error_size);
+    return !files_changed(tls) || context_replace(tls, error);
 }
 
-struct client_tls *client_tls_create(const struct client_security *security, char *error, size_t error_size)
+struct client_tls *client_tls_create(const struct client_security *security, struct error *error)
 {
     struct client_tls *tls = memory_zalloc(sizeof(*tls));
 
@@ -177,7 +179,7 @@ struct client_tls *client_tls_create(const struct client_security *security, cha
     strcpy(tls->files[KEY_FILE].path, security->key_file);
     strcpy(tls->server_name, security->server_name);
     files_changed(tls);
-    if (!context_replace(tls, error, error_size)) {
+    if (!context_replace(tls, error)) {
         free(tls);
         return NULL;
     }

@@ -8,17 +8,18 @@
 #define CLIENT_DRIVER_TLS_H
 
 #include "client/core/core.h"
+#include "proto/error.h"
 #include <sys/types.h>
 
 struct client_tls;
 struct client_tls_session;
 
-/* Loads the files that `security` names. Returns NULL after writing the file and the reason to `error`. */
-struct client_tls *client_tls_create(const struct client_security *security, char *error, size_t error_size);
+/* Loads the files that `security` names. Returns NULL after setting `error`, which names the file. */
+struct client_tls *client_tls_create(const struct client_security *security, struct error *error);
 void client_tls_destroy(struct client_tls *tls); /* Accepts NULL. Destroy the sessions first. */
 /* Loads the files again if one has changed. If they are unusable, keeps the previous certificates and returns
- * false after writing the reason to `error`. */
-bool client_tls_refresh(struct client_tls *tls, char *error, size_t error_size);
+ * false after setting `error`. */
+bool client_tls_refresh(struct client_tls *tls, struct error *error);
 
 /* Creates a session with a node that must prove to be `host`, or tls.server.name if that is set. */
 struct client_tls_session *client_tls_session_create(struct client_tls *tls, const char *host);

@@ -1,6 +1,7 @@
 /* Implements the driver's background thread, event loop and task queue. */
 #include "client/driver/uv.h"
 #include "client/driver/connection.h"
+#include "proto/error.h"
 #include "proto/security/secret.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
@@ -234,10 +235,10 @@ static int driver_read_secret(void *data, const char *path, char *out, size_t si
     return rc;
 }
 
-/* Loads the certificates. Returns false after writing a message if they are unusable, or if the password file
+/* Loads the certificates. Returns false after setting `error` if they are unusable, or if the password file
  * is. A token file may appear later, because another program usually writes it. */
-static bool driver_load_security(struct driver *driver, const struct client_security *security, char *error,
-                                 size_t error_size)
+static bool driver_load_security(struct driver *driver, const struct client_security *security,
+                                 struct error *error)
 {
     char password[OPTION_PASSWORD_SIZE + 1];
     int rc = security->password_file[0] != '\0'
@@ -246,13 +247,13 @@ static bool driver_load_security(struct driver *driver, const struct client_secu
 
     explicit_bzero(password, sizeof(password));
     if (rc < 0) {
-        snprintf(error, error_size, "cannot read the password file %s: %s",
-                 secret_safe_path(security->password_file), error_text(rc));
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "cannot read the password file %s: %s",
+                        secret_safe_path(security->password_file), error_text(rc));
         return false;
     }
     if (!security->tls)
         return true;
-    driver->tls = client_tls_create(security, error, error_size);
+    driver->tls = client_tls_create(security, error);
     if (driver->tls != NULL)
         driver->ciphertext = memory_zalloc(DRIVER_CIPHERTEXT_SIZE);
     return driver->tls != NULL;
@@ -271,7 +272,7 @@ static void driver_free(struct driver *driver)
 }
 
 int driver_create(struct driver **out, const struct client_settings *settings,
-                  const struct client_security *security, char *error, size_t error_size)
+                  const struct client_security *security, struct error *error)
 {
     struct driver *driver = memory_zalloc(sizeof(*driver));
     struct core_io io = {
@@ -289,7 +290,7 @@ int driver_create(struct driver **out, const struct client_settings *settings,
     TAILQ_INIT(&driver->tasks);
     TAILQ_INIT(&driver->sources);
     canary_create(driver);
-    if (!driver_load_security(driver, security, error, error_size)) {
+    if (!driver_load_security(driver, security, error)) {
         driver_free(driver);
         return ERR_INVALID_ARGUMENT;
     }
@@ -313,8 +314,7 @@ close_loop:
     core_destroy(driver->core);
 free_driver:
     driver_free(driver);
-    snprintf(error, error_size, "cannot start the client: %s", error_text(rc));
-    return rc;
+    return error_set(error, rc, "cannot start the client: %s", error_text(rc));
 }
 
 static void stop(struct core *core, void *data)

@@ -8,6 +8,7 @@
 #define CLIENT_DRIVER_UV_H
 
 #include "client/core/core.h"
+#include "proto/error.h"
 #include <sys/queue.h>
 
 struct driver;
@@ -20,9 +21,9 @@ struct driver_source {
     void *data;
 };
 
-/* Creates a driver and starts its thread. Returns 0, or an error after writing its message to `error`. */
+/* Creates a driver and starts its thread. Returns 0 or an error. */
 int driver_create(struct driver **driver, const struct client_settings *settings,
-                  const struct client_security *security, char *error, size_t error_size);
+                  const struct client_security *security, struct error *error);
 /* Cancels all calls, closes the connections and joins the thread. Must not be called on the background
  * thread. */
 void driver_destroy(struct driver *driver);

@@ -152,7 +152,7 @@ static void cluster_round(struct worker *w)
     flotilla_result_free(result);
     CALL(w, flotilla_call_all, w->client, "listConnections", "{}", TIMEOUT_MS, &result, ERROR_OF(w));
     flotilla_result_free(result);
-    CALL(w, cli_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
+    CALL(w, cli_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, NULL);
     const char *session = NULL, *quotas = NULL;
     CALL(w, flotilla_call, w->client, "whoami", NULL, TIMEOUT_MS, &session, ERROR_OF(w));
     flotilla_result_free(session);

@@ -118,12 +118,13 @@ static void assert_serves_nothing(struct scenario *s, unsigned node)
 
 static void block(struct scenario *s, unsigned node, const uint32_t *peers, size_t count)
 {
-    char bootstrap[64], error[256] = "";
+    char bootstrap[64];
+    struct error error = {0};
     struct flotilla_client *client = NULL;
     node_bootstrap(s, node, bootstrap, sizeof(bootstrap));
     assert_int_equal(flotilla_client_create(&client, bootstrap, NULL, NULL, 0), 0);
-    if (cli_node_control(client, node, NULL, peers, count, 5000, error, sizeof(error)) != 0) {
-        fail_msg("node control: %s", error);
+    if (cli_node_control(client, node, NULL, peers, count, 5000, &error) != 0) {
+        fail_msg("node control: %s", error.message);
     }
     flotilla_client_destroy(client);
 }

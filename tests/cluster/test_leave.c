@@ -52,7 +52,7 @@ static bool has_shape(void *data)
 {
     struct shape *shape = data;
     json_t *cluster, *node;
-    if (cli_cluster_status(shape->scenario->client, 3000, &cluster, NULL, 0) != 0) {
+    if (cli_cluster_status(shape->scenario->client, 3000, &cluster, NULL) != 0) {
         return false;
     }
     size_t voters = 0, holders = 0, count;

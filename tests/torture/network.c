@@ -82,7 +82,7 @@ static bool ask_node_to_drop(struct torture *t, unsigned others)
     }
     snprintf(bootstrap, sizeof(bootstrap), "%s:%u", node->host, node->client_port);
     bool ok = client_profile_connect(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
-              cli_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
+              cli_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL) == 0;
     flotilla_client_destroy(client);
     return ok;
 }

@@ -102,7 +102,7 @@ static bool has_status(void *data)
 {
     const struct expected_standby *e = data;
     json_t *status;
-    cli_client_call(e->scenario->client, "getRestore", json_object(), false, TIMEOUT_MS, &status, NULL, 0);
+    cli_client_call(e->scenario->client, "getRestore", json_object(), false, TIMEOUT_MS, &status, NULL);
     bool has_it = strcmp(cli_member_text(status, "phase"), "following") == 0 &&
                   cli_member_integer(status, "restore_point_ms") >= e->restore_point_ms &&
                   strstr(cli_member_text(status, "obstacle"), e->obstacle) != NULL;
@@ -306,7 +306,7 @@ static void switch_over(void)
 static void create_archive(void)
 {
     char value[sizeof(directory) + 32];
-    struct init_error error;
+    struct error error;
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX", local_scratch_parent());
     assert_non_null(mkdtemp(directory));
     shell("mkdir archive");

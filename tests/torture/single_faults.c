@@ -114,7 +114,7 @@ static unsigned choose_victim(enum phase phase)
 {
     json_t *cluster = NULL;
     if (phase == SLOW_DISK) {
-        cli_cluster_status(t.scenario->client, LIMIT_MS, &cluster, NULL, 0);
+        cli_cluster_status(t.scenario->client, LIMIT_MS, &cluster, NULL);
     }
     unsigned controller = cluster != NULL ? (unsigned)cli_member_integer(cluster, "controller") : 0;
     json_decref(cluster);

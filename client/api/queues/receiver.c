@@ -49,7 +49,7 @@ int flotilla_receiver_create(struct flotilla_receiver **out, struct flotilla_cli
                              const char *queue, const struct flotilla_options *options, int timeout_ms,
                              char *error, size_t error_size)
 {
-    char message[CORE_MESSAGE_SIZE];
+    struct error cause;
     int rc = client_check_may_block(client, error, error_size);
 
     *out = NULL;
@@ -67,12 +67,12 @@ int flotilla_receiver_create(struct flotilla_receiver **out, struct flotilla_cli
     receiver->leases = lease_buffer_create(queue, &receiver->settings,
                                            &(struct queue_hooks){receiver, wake, client_hook_now_ns});
     driver_call(client->driver, start, receiver);
-    rc = lease_buffer_await_open(receiver->leases, message);
+    rc = lease_buffer_await_open(receiver->leases, &cause);
     if (rc == 0)
         *out = receiver;
     else
         flotilla_receiver_destroy(receiver);
-    return client_error(error, error_size, rc, "%s", message);
+    return client_report(rc, &cause, error, error_size);
 }
 
 static bool is_forked(const struct flotilla_receiver *receiver)
@@ -95,14 +95,14 @@ void flotilla_receiver_destroy(struct flotilla_receiver *receiver)
 int flotilla_receive(struct flotilla_receiver *receiver, int timeout_ms,
                      const struct flotilla_message **message, char *error, size_t error_size)
 {
-    char text[CORE_MESSAGE_SIZE];
+    struct error cause;
     int rc = client_check_may_block(receiver->client, error, error_size);
 
     *message = NULL;
     if (rc != 0)
         return rc;
-    rc = lease_buffer_take(receiver->leases, timeout_ms, message, text);
-    return client_error(error, error_size, rc, "%s", text);
+    rc = lease_buffer_take(receiver->leases, timeout_ms, message, &cause);
+    return client_report(rc, &cause, error, error_size);
 }
 
 void flotilla_receiver_stop(struct flotilla_receiver *receiver)
@@ -161,11 +161,11 @@ int flotilla_extend(const struct flotilla_message *message, int64_t lease_ms, ch
 int flotilla_receiver_flush(struct flotilla_receiver *receiver, int timeout_ms, char *error,
                             size_t error_size)
 {
-    char message[CORE_MESSAGE_SIZE];
+    struct error cause;
     int rc = client_check_may_block(receiver->client, error, error_size);
 
     if (rc != 0)
         return rc;
-    rc = lease_buffer_flush(receiver->leases, timeout_ms, message);
-    return client_error(error, error_size, rc, "%s", message);
+    rc = lease_buffer_flush(receiver->leases, timeout_ms, &cause);
+    return client_report(rc, &cause, error, error_size);
 }

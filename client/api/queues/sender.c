@@ -175,13 +175,13 @@ int flotilla_send_async(struct flotilla_sender *sender, const char *queue,
 
 int flotilla_sender_flush(struct flotilla_sender *sender, int timeout_ms, char *error, size_t error_size)
 {
-    char message[CORE_MESSAGE_SIZE];
+    struct error cause;
     int rc = client_check_may_block(sender->client, error, error_size);
 
     if (rc != 0)
         return rc;
-    rc = send_buffer_flush(sender->buffer, timeout_ms, message);
-    return client_error(error, error_size, rc, "%s", message);
+    rc = send_buffer_flush(sender->buffer, timeout_ms, &cause);
+    return client_report(rc, &cause, error, error_size);
 }
 
 /* ---- request-reply ---- */

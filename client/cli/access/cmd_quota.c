@@ -161,8 +161,8 @@ static int remove_limits(const struct cli_command *self, struct cli_session *s,
     if (removed != NULL) {
         rc = access_change(s, "alterQuota", quota_of(s, o, zeros), &result);
     } else if (rc == 0) {
-        snprintf(CLI_ERROR(*s), "there is no such quota. List quotas with `flotilla quota list`");
-        rc = FLOTILLA_ERR_NOT_FOUND;
+        rc = error_set(&s->error, FLOTILLA_ERR_NOT_FOUND,
+                       "there is no such quota. List quotas with `flotilla quota list`");
     }
     int status = end_change(self, s, rc, result, "deleted", removed);
     json_decref(removed);

@@ -103,9 +103,9 @@ static int check_not_self(struct cli_session *s)
     json_t *session;
     int rc = cli_call(s, "whoami", json_object(), &session);
     if (rc == 0 && strcmp(cli_member_text(session, "user"), s->rest[0]) == 0) {
-        snprintf(CLI_ERROR(*s),
-                 "you are logged in as %s; log in as another administrator to delete this user", s->rest[0]);
-        rc = FLOTILLA_ERR_INVALID_ARGUMENT;
+        rc = error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                       "you are logged in as %s; log in as another administrator to delete this user",
+                       s->rest[0]);
     }
     json_decref(session);
     return rc;

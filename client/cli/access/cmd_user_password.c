@@ -39,7 +39,8 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
         return CLI_DONE;
     }
     if (rc == FLOTILLA_ERR_NOT_FOUND) {
-        snprintf(CLI_ERROR(*s), "there is no user \"%s\"; create it with `flotilla user create`", s->rest[0]);
+        (void)error_set(&s->error, rc, "there is no user \"%s\"; create it with `flotilla user create`",
+                        s->rest[0]);
     }
     status = cli_end(self, s, rc);
 

@@ -69,12 +69,12 @@ static bool prompt_twice(const struct cli_command *command, struct new_password 
 
 static bool write_file(const struct cli_command *command, const struct new_password *p)
 {
-    struct init_error error;
+    struct error error;
     char line[2 * GENERATED_BYTES + sizeof("\n")];
     int size = snprintf(line, sizeof(line), "%.*s\n", 2 * GENERATED_BYTES, p->text);
     bool ok = init_create_file(p->file, MODE_SECRET, line, (size_t)size, &error);
     if (!ok) {
-        cli_error(command, "%s", error.text);
+        cli_error(command, "%s", error.message);
     }
     OPENSSL_cleanse(line, sizeof(line));
     return ok;

@@ -201,7 +201,7 @@ void report_unknown_user(const struct cli_session *s, const char *user)
     if (strcmp(user, ACL_WILDCARD) != 0 && strcmp(user, "ANONYMOUS") != 0 &&
         strncmp(user, ACL_SCOPE_PREFIX, strlen(ACL_SCOPE_PREFIX)) != 0 && acl_role_of(user) == NULL &&
         cli_client_call(s->client, "getUser", json_pack("{ss}", "user", user), false,
-                        (int)s->target.timeout_ms, NULL, NULL, 0) == FLOTILLA_ERR_NOT_FOUND) {
+                        (int)s->target.timeout_ms, NULL, NULL) == FLOTILLA_ERR_NOT_FOUND) {
         cli_line(stderr,
                  "warning: there is no user \"%s\" with a password. Check the name, unless the user logs in "
                  "with a certificate or a token.",

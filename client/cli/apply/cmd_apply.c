@@ -200,7 +200,7 @@ static int load(struct run *r, const char *path)
 static int call(struct run *r, const char *operation, json_t **result)
 {
     int rc = cli_client_call(r->s.client, operation, json_incref(r->arguments), false,
-                             TIMEOUT_FACTOR * session_timeout(&r->s), result, CLI_ERROR(r->s));
+                             TIMEOUT_FACTOR * session_timeout(&r->s), result, &r->s.error);
     if (r->warnings != NULL)
         print_warnings(*result, r->warnings);
     return rc;
@@ -282,8 +282,8 @@ static int execute_rest(struct run *r, const json_t *latest)
     }
     if (r->failed_step == NULL)
         return 0;
-    snprintf(CLI_ERROR(r->s), "%s", cli_member_text(r->failed_step, "error.detail"));
-    return problem_error(cli_member(r->failed_step, "error"));
+    return error_set(&r->s.error, problem_error(cli_member(r->failed_step, "error")), "%s",
+                     cli_member_text(r->failed_step, "error.detail"));
 }
 
 /* Returns true if `step` is `shown` or its remainder, such as the permissions of a user who now exists. */
@@ -324,11 +324,11 @@ static int execute(struct run *r)
     int rc = execute_rest(r, r->plan);
     while (rc == ERR_CONFLICT || rc == ERR_EXISTS ||
            (rc != 0 && error_class_of(rc) == ERROR_OUTCOME_UNKNOWN)) {
-        char ignored[256];
+        struct error ignored;
         json_decref(plan);
         plan = NULL;
         if (cli_client_call(r->s.client, "planDefinitions", json_incref(planning), false,
-                            TIMEOUT_FACTOR * session_timeout(&r->s), &plan, ignored, sizeof(ignored)) != 0 ||
+                            TIMEOUT_FACTOR * session_timeout(&r->s), &plan, &ignored) != 0 ||
             !is_progress(r, plan))
             break;
         json_decref(r->failed_step);
@@ -403,7 +403,7 @@ int apply_text(const struct cli_command *command, const struct cli_session *s, c
     if (rc == 0 && r.mistakes.count > 0)
         status = reject_file(&r);
     else if (rc != 0 || (!is_dry_run && (rc = execute(&r)) != 0))
-        status = cli_failed(command, &s->target, rc, r.s.error);
+        status = cli_failed(command, &s->target, rc, r.s.error.message);
     if (rc != 0 && r.plan != NULL)
         report_stop(&r);
     *plan = r.plan;

@@ -333,8 +333,8 @@ static int await_verification(struct cli_session *s, json_t **job)
         if (status == 0)
             status = cli_call(s, "getVerification", json_pack("{sI}", "node", node), job);
         if (status == 0 && cli_member_integer(*job, "started_ms") != started_ms) {
-            snprintf(CLI_ERROR(*s), "another verification has replaced this one; run the command again");
-            status = FLOTILLA_ERR_CONFLICT;
+            status = error_set(&s->error, FLOTILLA_ERR_CONFLICT,
+                               "another verification has replaced this one; run the command again");
         }
     }
     cli_progress_end(&progress);

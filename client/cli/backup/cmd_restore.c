@@ -320,7 +320,7 @@ static int call_start(struct cli_session *s, const char *operation, json_t *argu
     int error = cli_call(s, "getRestore", json_object(), NULL);
     *status = NULL;
     if (error == 0)
-        return cli_client_call(s->client, operation, arguments, false, timeout_ms, status, CLI_ERROR(*s));
+        return cli_client_call(s->client, operation, arguments, false, timeout_ms, status, &s->error);
     json_decref(arguments);
     return error;
 }
@@ -597,7 +597,7 @@ static int promote(const struct cli_command *self, int argc, char **argv)
     if (error != 0 && error != FLOTILLA_ERR_UNSUPPORTED_VERSION && may_lose && !choice.is_dry_run) {
         /* A promotion waits for the bucket, and then enforces the choice itself. It must not wait for a new
          * version, because it would fence the primary whenever someone installs that. */
-        cli_line(stderr, "what will be lost is unknown: %s", s.error);
+        cli_line(stderr, "what will be lost is unknown: %s", s.error.message);
         error = 0;
     }
     rc = review(self, &s, error, status, &choice, may_lose, yes);

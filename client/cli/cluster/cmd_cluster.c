@@ -208,12 +208,12 @@ static bool may_be_transient(const json_t *cluster)
 
 static int get_status(struct cli_session *s, json_t **cluster)
 {
-    int rc = cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, CLI_ERROR(*s));
+    int rc = cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, &s->error);
     if (rc != 0 || !may_be_transient(*cluster))
         return rc;
     json_decref(*cluster);
     nanosleep(&(struct timespec){.tv_nsec = SETTLE_MS * 1000000}, NULL);
-    return cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, CLI_ERROR(*s));
+    return cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, &s->error);
 }
 
 static int status(const struct cli_command *self, int argc, char **argv)
@@ -337,13 +337,11 @@ static int raise_level(struct cli_session *s, bool dry_run, json_t **result)
     if (rc == 0 || rc == FLOTILLA_ERR_UPGRADE_BLOCKED)
         return rc;
 
-    char cause[sizeof(s->error)];
-    memcpy(cause, s->error, sizeof(cause));
-    snprintf(CLI_ERROR(*s),
-             "the upgrade may have begun, so assume that rollback is no longer possible; run the upgrade "
-             "again (%.400s)",
-             cause);
-    return FLOTILLA_ERR_TIMED_OUT;
+    return error_set(
+        &s->error, FLOTILLA_ERR_TIMED_OUT,
+        "the upgrade may have begun, so assume that rollback is no longer possible; run the upgrade "
+        "again (%s)",
+        s->error.message);
 }
 
 static int upgrade(const struct cli_command *self, int argc, char **argv)
@@ -389,7 +387,7 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
 
     uint32_t id = cli_parse_node(self, s.rest[0]);
     if (id != 0) {
-        rc = cli_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
+        rc = cli_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, &s.error);
     }
     rc = cli_end(self, &s, id != 0 ? rc : 0);
     if (rc != CLI_OK || id == 0) {
@@ -404,13 +402,13 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
 static int throttle_node(const struct cli_command *self, struct cli_session *s, int64_t id, int64_t min,
                          int64_t max)
 {
-    char texts[3][32], message[sizeof(s->error) + 64];
+    char texts[3][32], message[ERROR_MESSAGE_SIZE + 64];
     json_t *state, *arguments = json_pack("{sI so* so*}", "node", (json_int_t)id, "min_bytes_per_s",
                                           min > 0 ? json_integer(min) : NULL, "max_bytes_per_s",
                                           max > 0 ? json_integer(max) : NULL);
     int rc = cli_call(s, min > 0 || max > 0 ? "alterThrottle" : "getThrottle", arguments, &state);
     if (rc != 0) {
-        snprintf(message, sizeof(message), "node %" PRId64 ": %s", id, s->error);
+        snprintf(message, sizeof(message), "node %" PRId64 ": %s", id, s->error.message);
         return cli_failed(self, &s->target, rc, message);
     }
     if (s->target.json)
@@ -432,7 +430,7 @@ static int throttle_all(const struct cli_command *self, struct cli_session *s, i
     size_t i;
     int status = CLI_OK, rc = cli_call(s, "listNodes", json_object(), &list);
     if (rc != 0)
-        return cli_failed(self, &s->target, rc, s->error);
+        return cli_failed(self, &s->target, rc, s->error.message);
     if (json_array_size(cli_member(list, "items")) == 0) {
         cli_error(self, "the list of nodes is not known yet; try again, or name a node");
         status = CLI_FAILED;

@@ -247,11 +247,11 @@ static int add_next_loss(struct acceptance *a, const json_t *accepted)
             json_array_append(a->losses, loss);
             continue;
         }
-        snprintf(CLI_ERROR(a->session),
-                 "loss %" PRId64 " is accepted, but another one keeps its partition stopped; continue with "
-                 "flotilla cluster accept-loss %" PRId64,
-                 cli_member_integer(accepted, "id"), cli_member_integer(loss, "id"));
-        status = FLOTILLA_ERR_CORRUPT;
+        status = error_set(&a->session.error, FLOTILLA_ERR_CORRUPT,
+                           "loss %" PRId64
+                           " is accepted, but another one keeps its partition stopped; continue with "
+                           "flotilla cluster accept-loss %" PRId64,
+                           cli_member_integer(accepted, "id"), cli_member_integer(loss, "id"));
     }
     json_decref(result);
     return status;
@@ -280,11 +280,11 @@ static int await_done(struct acceptance *a, json_t *loss)
         if ((status = add_next_loss(a, loss)) != 0 || needs_confirmation(a))
             return status;
         if (cli_now_ns() >= deadline_ns) {
-            snprintf(CLI_ERROR(*s),
-                     "loss %" PRId64 " is accepted, but its replicas have not carried it out yet; check "
-                     "flotilla cluster status",
-                     id);
-            return FLOTILLA_ERR_TIMED_OUT;
+            return error_set(&s->error, FLOTILLA_ERR_TIMED_OUT,
+                             "loss %" PRId64
+                             " is accepted, but its replicas have not carried it out yet; check "
+                             "flotilla cluster status",
+                             id);
         }
     }
 }

@@ -29,7 +29,7 @@ static int call(struct removal *r, const char *operation, bool shrink, int64_t t
     json_t *state, *arguments = json_pack("{sI so*}", "node", (json_int_t)r->node_id, "shrink",
                                           shrink ? json_true() : NULL);
     int rc = cli_client_call(r->session.client, operation, arguments, false, (int)timeout_ms, &state,
-                             CLI_ERROR(r->session));
+                             &r->session.error);
     if (rc == 0) {
         json_decref(r->state);
         r->state = state;

@@ -9,11 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ERROR_SIZE = 2 * CLIENT_PROFILE_TEXT_SIZE };
-
-static int failed(const struct cli_command *self, const char *error)
+static int failed(const struct cli_command *self, const struct error *error)
 {
-    cli_error(self, "%s", error);
+    cli_error(self, "%s", error_describe(error));
     return CLI_FAILED;
 }
 
@@ -63,7 +61,7 @@ static bool files_exist(const struct cli_command *self, const struct client_prof
 static int save(const struct cli_command *self, const char *name, const struct client_profile *profile,
                 struct saving saving)
 {
-    char error[ERROR_SIZE];
+    struct error error;
     if (!saving.force && client_context_exists(name)) {
         cli_error(self, "context %s already exists; --force replaces it", name);
         return CLI_FAILED;
@@ -71,9 +69,8 @@ static int save(const struct cli_command *self, const char *name, const struct c
     if (!files_exist(self, profile)) {
         return CLI_FAILED;
     }
-    if (!client_context_save(profile, name, error, sizeof(error)) ||
-        (saving.use && !client_context_use(name, error, sizeof(error)))) {
-        return failed(self, error);
+    if (!client_context_save(profile, name, &error) || (saving.use && !client_context_use(name, &error))) {
+        return failed(self, &error);
     }
     if (saving.json) {
         cli_print_json(context_json(name, profile));
@@ -110,7 +107,8 @@ static int run_create(const struct cli_command *self, int argc, char **argv)
         return CLI_USAGE;
     }
     if (getcwd(directory, sizeof(directory)) == NULL || !client_profile_anchor(&target.profile, directory)) {
-        return failed(self, "the working directory is inaccessible or its path is too long");
+        cli_error(self, "the working directory is inaccessible or its path is too long");
+        return CLI_FAILED;
     }
     return save(self, rest[0], &target.profile, saving);
 }
@@ -120,16 +118,16 @@ static int run_import(const struct cli_command *self, int argc, char **argv)
     struct saving saving = {0};
     struct cli_option options[] = {SAVING_OPTIONS(saving)};
     struct client_profile profile;
-    char **rest = NULL, error[ERROR_SIZE];
+    char **rest = NULL;
+    struct error error;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 2, &count, 2);
     if (status != CLI_OK) {
         return status;
     }
 
-    return client_profile_load(&profile, rest[1], error, sizeof(error))
-               ? save(self, rest[0], &profile, saving)
-               : failed(self, error);
+    return client_profile_load(&profile, rest[1], &error) ? save(self, rest[0], &profile, saving)
+                                                          : failed(self, &error);
 }
 
 /* ---- list and show ---- */
@@ -169,7 +167,7 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
 {
     static const char *const headings[] = {"CONTEXT", "CURRENT", "TLS", "LOGIN", "BOOTSTRAP"};
     static const bool right[CLI_COUNT(headings)] = {false};
-    char error[ERROR_SIZE];
+    struct error error;
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 0, 0, &json, &name);
@@ -183,11 +181,11 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
     for (size_t i = 0; i < json_array_size(names); i++) {
         struct client_profile profile;
         name = json_string_value(json_array_get(names, i));
-        if (client_context_load(&profile, name, error, sizeof(error))) {
+        if (client_context_load(&profile, name, &error)) {
             add_row(table, name, &profile);
             json_array_append_new(list, context_json(name, &profile));
         } else {
-            status = failed(self, error);
+            status = failed(self, &error);
         }
     }
     if (json) {
@@ -205,7 +203,8 @@ static int run_list(const struct cli_command *self, int argc, char **argv)
 
 static int run_show(const struct cli_command *self, int argc, char **argv)
 {
-    char current[CLIENT_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
+    char current[CLIENT_CONTEXT_NAME_SIZE];
+    struct error error;
     struct client_profile profile;
     const char *name = NULL;
     bool json = false;
@@ -219,10 +218,11 @@ static int run_show(const struct cli_command *self, int argc, char **argv)
         name = current;
     }
     if (strcmp(name, CLIENT_CONTEXT_NONE) == 0) {
-        return failed(self, "there is no current context. Select one with `flotilla context use`");
+        cli_error(self, "there is no current context. Select one with `flotilla context use`");
+        return CLI_FAILED;
     }
-    if (!client_context_load(&profile, name, error, sizeof(error))) {
-        return failed(self, error);
+    if (!client_context_load(&profile, name, &error)) {
+        return failed(self, &error);
     }
     if (json) {
         cli_print_json(context_json(name, &profile));
@@ -245,7 +245,7 @@ static int run_show(const struct cli_command *self, int argc, char **argv)
 
 static int run_use(const struct cli_command *self, int argc, char **argv)
 {
-    char error[ERROR_SIZE];
+    struct error error;
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 1, 1, &json, &name);
@@ -253,8 +253,8 @@ static int run_use(const struct cli_command *self, int argc, char **argv)
         return status;
     }
 
-    if (!client_context_use(name, error, sizeof(error))) {
-        return failed(self, error);
+    if (!client_context_use(name, &error)) {
+        return failed(self, &error);
     }
     if (json) {
         cli_print_json(json_pack("{ss}", "current", name));
@@ -269,7 +269,7 @@ static int run_use(const struct cli_command *self, int argc, char **argv)
 
 static int run_delete(const struct cli_command *self, int argc, char **argv)
 {
-    char error[ERROR_SIZE];
+    struct error error;
     const char *name = NULL;
     bool json = false;
     int status = parse(self, argc, argv, 1, 1, &json, &name);
@@ -277,8 +277,8 @@ static int run_delete(const struct cli_command *self, int argc, char **argv)
         return status;
     }
 
-    if (!client_context_delete(name, error, sizeof(error))) {
-        return failed(self, error);
+    if (!client_context_delete(name, &error)) {
+        return failed(self, &error);
     }
     if (json) {
         cli_print_json(json_pack("{ss}", "deleted", name));

@@ -388,11 +388,11 @@ static int run_demo(struct demo *d)
 
 static bool choose_source(struct demo *d, const char *path, uint64_t rate)
 {
-    char reason[512];
+    struct error error;
     d->workload.source = demo_orders;
     if (path != NULL) {
-        if (!demo_file_load(&d->file, path, reason, sizeof(reason))) {
-            cli_error(d->command, "%s", reason);
+        if (!demo_file_load(&d->file, path, &error)) {
+            cli_error(d->command, "%s", error_describe(&error));
             return false;
         }
         d->workload.source = demo_file_source(&d->file);

@@ -187,7 +187,8 @@ static int redrive(struct mails *m)
     if (status == 0)
         status = redrive_follow(&s, DEAD_QUEUE, &task);
     m->result->redriven = (uint64_t)json_integer_value(cli_member(task, "moved"));
-    snprintf(ERROR_OF(m), "%s", s.error);
+    if (status != 0)
+        snprintf(ERROR_OF(m), "%s", error_describe(&s.error));
     json_decref(letters);
     json_decref(task);
     return status;

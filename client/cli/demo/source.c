@@ -78,7 +78,7 @@ static bool read_file(struct demo_file *file, const char *path)
     return ok;
 }
 
-static bool split_lines(struct demo_file *file, const char *path, char *reason, size_t reason_size)
+static bool split_lines(struct demo_file *file, const char *path, struct error *error)
 {
     size_t capacity = 0;
     const char *end = file->text + file->size;
@@ -92,8 +92,9 @@ static bool split_lines(struct demo_file *file, const char *path, char *reason, 
         file->starts[file->lines] = at;
         file->starts[file->lines + 1] = next;
         if (next - at > LINE_MAX_BYTES) {
-            snprintf(reason, reason_size, "line %" PRIu64 " of %s exceeds the record size limit of %d bytes",
-                     file->lines + 1, path, LINE_MAX_BYTES);
+            (void)error_set(error, ERR_TOO_LARGE,
+                            "line %" PRIu64 " of %s exceeds the record size limit of %d bytes",
+                            file->lines + 1, path, LINE_MAX_BYTES);
             return false;
         }
         at = next;
@@ -101,18 +102,18 @@ static bool split_lines(struct demo_file *file, const char *path, char *reason, 
     return true;
 }
 
-bool demo_file_load(struct demo_file *file, const char *path, char *reason, size_t reason_size)
+bool demo_file_load(struct demo_file *file, const char *path, struct error *error)
 {
     memset(file, 0, sizeof(*file));
     if (!read_file(file, path)) {
-        snprintf(reason, reason_size, "cannot read %s: %s", path, strerror(errno));
+        (void)error_set(error, ERR_IO, "cannot read %s: %s", path, strerror(errno));
         return false;
     }
     if (file->size == 0) {
-        snprintf(reason, reason_size, "%s is empty", path);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "%s is empty", path);
         return false;
     }
-    return split_lines(file, path, reason, reason_size);
+    return split_lines(file, path, error);
 }
 
 void demo_file_close(struct demo_file *file)

@@ -3,6 +3,7 @@
 #define CLI_DEMO_SOURCE_H
 
 #include "client/cli/workload/workload.h"
+#include "proto/error.h"
 
 struct demo_file {
     char *text;
@@ -12,9 +13,9 @@ struct demo_file {
 };
 
 extern const struct workload_source demo_orders;
-/* Loads a file and splits it into lines. Returns false and sets `reason` if the file is unreadable, is empty,
+/* Loads a file and splits it into lines. Returns false and sets `error` if the file is unreadable, is empty,
  * or has a line that is too long for a record. The caller calls demo_file_close in either case. */
-bool demo_file_load(struct demo_file *file, const char *path, char *reason, size_t reason_size);
+bool demo_file_load(struct demo_file *file, const char *path, struct error *error);
 void demo_file_close(struct demo_file *file);
 struct workload_source demo_file_source(struct demo_file *file);
 

@@ -115,7 +115,7 @@ static void add_node_files(struct bundle *b, struct cli_session *s, const json_t
         if (cli_call(s, parts[i].operation, json_pack("{si}", "node", id), &result) == 0)
             add_file(b, name, cli_member(result, parts[i].member));
         else
-            note_missing(b, name, s->error);
+            note_missing(b, name, s->error.message);
         check_complete(b, name, result);
         json_decref(result);
     }
@@ -127,7 +127,7 @@ static bool connect_to_node(struct cli_session *s, const json_t *node)
 {
     char address[ADDRESS_TEXT_SIZE];
     if (cli_member_integer(node, "port") <= 0) {
-        snprintf(CLI_ERROR(*s), "its address is unknown");
+        (void)error_set(&s->error, FLOTILLA_ERR_UNREACHABLE, "its address is unknown");
         return false;
     }
     struct flotilla_options *options = flotilla_options_create();
@@ -136,19 +136,19 @@ static bool connect_to_node(struct cli_session *s, const json_t *node)
         flotilla_options_set(options, "client.id", FRAME_ADMIN_CLIENT_ID, CLI_ERROR(*s)) == 0 &&
         client_profile_connect(&s->client, address, &s->target.profile, options, CLI_ERROR(*s)) == 0;
     flotilla_options_destroy(options);
-    return is_created && cli_client_call(s->client, "whoami", json_object(), false, PROBE_TIMEOUT_MS, NULL,
-                                         CLI_ERROR(*s)) == 0;
+    return is_created &&
+           cli_client_call(s->client, "whoami", json_object(), false, PROBE_TIMEOUT_MS, NULL, &s->error) == 0;
 }
 
 static void add_node_directly(struct bundle *b, const json_t *node)
 {
     struct cli_session s = {.target = b->session->target};
-    char name[NAME_SIZE], reason[sizeof(s.error) + 64];
+    char name[NAME_SIZE], reason[ERROR_MESSAGE_SIZE + 64];
     if (connect_to_node(&s, node)) {
         add_node_files(b, &s, node);
     } else {
         snprintf(name, sizeof(name), "node-%d", (int)cli_member_integer(node, "id"));
-        snprintf(reason, sizeof(reason), "%s. Attach the log from its machine", s.error);
+        snprintf(reason, sizeof(reason), "%s. Attach the log from its machine", s.error.message);
         note_missing(b, name, reason);
     }
     cli_end(b->command, &s, 0);
@@ -213,7 +213,7 @@ static json_t *fetch(struct bundle *b, const struct cluster_part *part, const js
     if (item != NULL)
         json_object_set(arguments, part->key, cli_member(item, "name"));
     if ((source->is_paged ? cli_call_all : cli_call)(b->session, source->operation, arguments, &result) != 0)
-        note_missing(b, part->file, b->session->error);
+        note_missing(b, part->file, b->session->error.message);
     check_complete(b, part->file, result);
     return result;
 }
@@ -282,7 +282,7 @@ int doctor_bundle(const struct cli_command *self, struct cli_session *s, const c
     if (status != CLI_OK)
         return status;
 
-    if ((status = cli_cluster_status(s->client, (int)s->target.timeout_ms, &cluster, CLI_ERROR(*s))) != 0)
+    if ((status = cli_cluster_status(s->client, (int)s->target.timeout_ms, &cluster, &s->error)) != 0)
         return cli_end(self, s, status);
     b.missing = json_object();
     bool is_written = write_archive(&b, path, cluster);

@@ -23,7 +23,7 @@ static const struct profile client_profile = {"critical,CA:FALSE", "critical,dig
 
 /* ---- names ---- */
 
-static bool add_name(GENERAL_NAMES **names, int type, const char *text, struct init_error *error)
+static bool add_name(GENERAL_NAMES **names, int type, const char *text, struct error *error)
 {
     if (*names == NULL) {
         *names = GENERAL_NAMES_new();
@@ -42,7 +42,7 @@ static bool add_name(GENERAL_NAMES **names, int type, const char *text, struct i
     return true;
 }
 
-bool names_add_host(GENERAL_NAMES **names, const char *text, struct init_error *error)
+bool names_add_host(GENERAL_NAMES **names, const char *text, struct error *error)
 {
     char host[ADDRESS_HOST_SIZE];
     bool is_wildcard = strncmp(text, "*.", 2) == 0;
@@ -56,14 +56,14 @@ bool names_add_host(GENERAL_NAMES **names, const char *text, struct init_error *
     return add_name(names, type, is_wildcard ? text : host, error);
 }
 
-bool names_add_uri(GENERAL_NAMES **names, const char *uri, struct init_error *error)
+bool names_add_uri(GENERAL_NAMES **names, const char *uri, struct error *error)
 {
     return add_name(names, GEN_URI, uri, error);
 }
 
 /* ---- distribution points ---- */
 
-bool crl_url_check(const char *url, struct init_error *error)
+bool crl_url_check(const char *url, struct error *error)
 {
     if (url == NULL) {
         return true;
@@ -176,7 +176,7 @@ static bool add_distribution_point(X509 *c, X509 *issuer, const char *url)
     return add_extension(c, issuer, NID_crl_distribution_points, value);
 }
 
-static bool keep_copy(const struct authority *authority, const X509 *certificate, struct init_error *error)
+static bool keep_copy(const struct authority *authority, const X509 *certificate, struct error *error)
 {
     char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE], name[64];
     BIGNUM *serial = ASN1_INTEGER_to_BN(X509_get0_serialNumber(certificate), NULL);
@@ -194,7 +194,7 @@ static bool keep_copy(const struct authority *authority, const X509 *certificate
 
 /* Sets `*certificate`, even after a failure. An authority that has no certificate yet signs its own. */
 static bool sign(const struct authority *authority, const X509_NAME *subject, EVP_PKEY *key,
-                 const struct certificate_request *request, X509 **certificate, struct init_error *error)
+                 const struct certificate_request *request, X509 **certificate, struct error *error)
 {
     bool is_own = authority->pair.certificate == NULL;
     const struct profile *profile = is_own             ? &authority_profile
@@ -222,7 +222,7 @@ static EVP_PKEY *generate_key(void)
 
 /* `issued` may be the authority's own pair. */
 bool authority_issue(const struct authority *authority, const struct certificate_request *request,
-                     struct key_pair *issued, struct init_error *error)
+                     struct key_pair *issued, struct error *error)
 {
     X509_NAME *subject = X509_NAME_new();
     issued->key = generate_key();
@@ -236,7 +236,7 @@ bool authority_issue(const struct authority *authority, const struct certificate
 }
 
 bool authority_renew(const struct authority *authority, X509 *old, const struct certificate_request *request,
-                     bool has_new_key, struct key_pair *renewed, struct init_error *error)
+                     bool has_new_key, struct key_pair *renewed, struct error *error)
 {
     char url[CRL_URL_SIZE];
     struct certificate_request completed = *request;
@@ -258,12 +258,11 @@ bool authority_renew(const struct authority *authority, X509 *old, const struct 
 
 /* ---- files ---- */
 
-typedef bool file_writer(const char *path, mode_t mode, const void *data, size_t size,
-                         struct init_error *error);
+typedef bool file_writer(const char *path, mode_t mode, const void *data, size_t size, struct error *error);
 
 /* Writes the content of a memory BIO to a file and frees the BIO. */
 static bool write_pem(BIO *pem, bool is_encoded, file_writer *writer, const char *path, mode_t mode,
-                      struct init_error *error)
+                      struct error *error)
 {
     char *data = NULL;
     long size = is_encoded ? BIO_get_mem_data(pem, &data) : 0;
@@ -274,26 +273,26 @@ static bool write_pem(BIO *pem, bool is_encoded, file_writer *writer, const char
 }
 
 static bool write_certificate(const X509 *certificate, file_writer *writer, const char *path,
-                              struct init_error *error)
+                              struct error *error)
 {
     BIO *pem = BIO_new(BIO_s_mem());
     return write_pem(pem, pem != NULL && PEM_write_bio_X509(pem, certificate), writer, path, MODE_PUBLIC,
                      error);
 }
 
-static bool write_key(const EVP_PKEY *key, file_writer *writer, const char *path, struct init_error *error)
+static bool write_key(const EVP_PKEY *key, file_writer *writer, const char *path, struct error *error)
 {
     BIO *pem = BIO_new(BIO_s_secmem());
     bool is_encoded = pem != NULL && PEM_write_bio_PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL);
     return write_pem(pem, is_encoded, writer, path, MODE_SECRET, error);
 }
 
-bool certificate_write(const X509 *certificate, const char *path, struct init_error *error)
+bool certificate_write(const X509 *certificate, const char *path, struct error *error)
 {
     return write_certificate(certificate, init_create_file, path, error);
 }
 
-bool key_pair_write(const struct key_pair *pair, const char *prefix, struct init_error *error)
+bool key_pair_write(const struct key_pair *pair, const char *prefix, struct error *error)
 {
     char key_path[INIT_PATH_SIZE], certificate_path[INIT_PATH_SIZE];
     snprintf(key_path, sizeof(key_path), "%.4200s.key", prefix);
@@ -308,7 +307,7 @@ bool key_pair_write(const struct key_pair *pair, const char *prefix, struct init
     return true;
 }
 
-bool key_pair_replace(const struct key_pair *pair, const char *path, struct init_error *error)
+bool key_pair_replace(const struct key_pair *pair, const char *path, struct error *error)
 {
     if (pair->key != NULL) {
         char key_path[INIT_PATH_SIZE];
@@ -332,7 +331,7 @@ void key_pair_close(struct key_pair *pair)
     *pair = (struct key_pair){0};
 }
 
-X509 *certificate_read(const char *path, struct init_error *error)
+X509 *certificate_read(const char *path, struct error *error)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) {
@@ -348,7 +347,7 @@ X509 *certificate_read(const char *path, struct init_error *error)
 }
 
 bool authority_create(struct authority *authority, const char *directory, int64_t lifetime_ms,
-                      const char *crl_url, struct init_error *error)
+                      const char *crl_url, struct error *error)
 {
     /* Each authority has its own name, because some verifiers try only the first CA with a matching name. */
     char name[32], path[INIT_PATH_SIZE];
@@ -368,7 +367,7 @@ bool authority_create(struct authority *authority, const char *directory, int64_
                                                 strlen(crl_url), error));
 }
 
-static bool load_crl_url(struct authority *authority, struct init_error *error)
+static bool load_crl_url(struct authority *authority, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     FILE *file = fopen(init_path(path, authority->directory, "crl-url"), "re");
@@ -383,7 +382,7 @@ static bool load_crl_url(struct authority *authority, struct init_error *error)
     return true;
 }
 
-static bool load_key_pair(struct key_pair *authority, const char *directory, struct init_error *error)
+static bool load_key_pair(struct key_pair *authority, const char *directory, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     authority->certificate = certificate_read(init_path(path, directory, "ca.crt"), error);
@@ -403,7 +402,7 @@ static bool load_key_pair(struct key_pair *authority, const char *directory, str
            init_fail(error, "%s does not contain the private key of ca.crt", path);
 }
 
-static bool load(struct authority *authority, const char *directory, struct init_error *error)
+static bool load(struct authority *authority, const char *directory, struct error *error)
 {
     snprintf(authority->directory, INIT_PATH_SIZE, "%s", directory);
     return load_key_pair(&authority->pair, directory, error) && load_crl_url(authority, error);
@@ -415,7 +414,7 @@ static bool lasts_for(const X509 *certificate, int64_t duration_ms)
     return X509_cmp_time(X509_get0_notAfter(certificate), &end) > 0;
 }
 
-bool authority_load(struct authority *authority, const char *directory, struct init_error *error)
+bool authority_load(struct authority *authority, const char *directory, struct error *error)
 {
     return load(authority, directory, error) &&
            (lasts_for(authority->pair.certificate, 0) ||
@@ -427,7 +426,7 @@ bool authority_load(struct authority *authority, const char *directory, struct i
 
 /* The name, the key and the extensions stay, so the old and the new certificate verify the same signatures.
  */
-static bool extend(struct authority *authority, int64_t lifetime_ms, struct init_error *error)
+static bool extend(struct authority *authority, int64_t lifetime_ms, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     X509 *c = authority->pair.certificate;
@@ -442,7 +441,7 @@ static bool extend(struct authority *authority, int64_t lifetime_ms, struct init
 }
 
 bool authority_load_extended(struct authority *authority, const char *directory, int64_t needed_ms,
-                             struct init_error *error)
+                             struct error *error)
 {
     if (!load(authority, directory, error)) {
         return false;

@@ -51,38 +51,38 @@ struct certificate_request {
 };
 
 /* Returns true if `url` is NULL, or usable as a distribution point. */
-bool crl_url_check(const char *url, struct init_error *error);
+bool crl_url_check(const char *url, struct error *error);
 
 /* Creates an authority with an empty CRL and writes it to a new directory. `crl_url` may be NULL. */
 bool authority_create(struct authority *authority, const char *directory, int64_t lifetime_ms,
-                      const char *crl_url, struct init_error *error);
-bool authority_load(struct authority *authority, const char *directory, struct init_error *error);
+                      const char *crl_url, struct error *error);
+bool authority_load(struct authority *authority, const char *directory, struct error *error);
 /* Like authority_load, but renews the CA and its CRL, with the same key, if it expires within `needed_ms`. */
 bool authority_load_extended(struct authority *authority, const char *directory, int64_t needed_ms,
-                             struct init_error *error);
+                             struct error *error);
 /* Creates a key and its certificate. */
 bool authority_issue(const struct authority *authority, const struct certificate_request *request,
-                     struct key_pair *issued, struct init_error *error);
+                     struct key_pair *issued, struct error *error);
 /* Creates a certificate with the subject and purpose of `old`, which replace those of the request. By default
  * it also keeps the distribution point. `renewed->key` is set only if `has_new_key`; otherwise the key stays,
  * and must not be revoked. */
 bool authority_renew(const struct authority *authority, X509 *old, const struct certificate_request *request,
-                     bool has_new_key, struct key_pair *renewed, struct init_error *error);
+                     bool has_new_key, struct key_pair *renewed, struct error *error);
 
 /* Creates PREFIX.key and PREFIX.crt. */
-bool key_pair_write(const struct key_pair *pair, const char *prefix, struct init_error *error);
+bool key_pair_write(const struct key_pair *pair, const char *prefix, struct error *error);
 /* Replaces the certificate in `path`. If the pair has a key, `path` is PREFIX.crt, and PREFIX.key is replaced
  * too. */
-bool key_pair_replace(const struct key_pair *pair, const char *path, struct init_error *error);
+bool key_pair_replace(const struct key_pair *pair, const char *path, struct error *error);
 void key_pair_close(struct key_pair *pair);
 
-bool certificate_write(const X509 *certificate, const char *path, struct init_error *error);
+bool certificate_write(const X509 *certificate, const char *path, struct error *error);
 /* Returns the first certificate in a PEM file, or NULL. */
-X509 *certificate_read(const char *path, struct init_error *error);
+X509 *certificate_read(const char *path, struct error *error);
 
 /* These functions append a name unless the list has it. They create the list if `*names` is NULL. A host is
  * an IP address or a DNS name, which may begin with "*.". */
-bool names_add_host(GENERAL_NAMES **names, const char *host, struct init_error *error);
-bool names_add_uri(GENERAL_NAMES **names, const char *uri, struct init_error *error);
+bool names_add_host(GENERAL_NAMES **names, const char *host, struct error *error);
+bool names_add_uri(GENERAL_NAMES **names, const char *uri, struct error *error);
 
 #endif

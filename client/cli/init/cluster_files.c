@@ -18,7 +18,7 @@ enum { PASSWORD_DIGITS = 32, SECRET_DIGITS = 64, SECRET_LINE_SIZE = SECRET_DIGIT
 
 struct writer {
     const struct cluster_plan *plan;
-    struct init_error *error;
+    struct error *error;
     struct authority authority;
     /* The names of each certificate. There is one for each node, or only one with a peer secret. */
     GENERAL_NAMES *names[PLAN_NODES_MAX];
@@ -123,7 +123,7 @@ static bool has_archive_key(const struct cluster_plan *plan)
            (!is_set(plan->secrets_key_file) || strcmp(plan->archive->key_file, plan->secrets_key_file) != 0);
 }
 
-bool cluster_files_write_key(const char *path, struct init_error *error)
+bool cluster_files_write_key(const char *path, struct error *error)
 {
     struct writer w = {.error = error};
     bool ok = new_secret_line(&w, w.secrets_key) &&
@@ -381,11 +381,10 @@ static bool write_admin(struct writer *w)
     init_path(directory, w->plan->directory, "admin");
     return create_directory_with_ca(w, directory) &&
            write_text(w, directory, "password", MODE_SECRET, w->password) &&
-           client_profile_save(&profile, init_path(path, directory, "context.json"), w->error->text,
-                               sizeof(w->error->text));
+           client_profile_save(&profile, init_path(path, directory, "context.json"), w->error);
 }
 
-bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error)
+bool cluster_files_write(const struct cluster_plan *plan, struct error *error)
 {
     struct writer w = {.plan = plan, .error = error};
     char path[INIT_PATH_SIZE], url[CRL_URL_SIZE];
@@ -407,7 +406,7 @@ bool cluster_files_write(const struct cluster_plan *plan, struct init_error *err
     return ok;
 }
 
-bool cluster_files_add_node(const struct cluster_plan *plan, struct init_error *error)
+bool cluster_files_add_node(const struct cluster_plan *plan, struct error *error)
 {
     struct writer w = {.plan = plan, .error = error};
     char path[INIT_PATH_SIZE];

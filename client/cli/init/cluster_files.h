@@ -49,11 +49,11 @@ struct cluster_plan {
     const char *peer_secret_file; /* The file to copy if `has_peer_secret`. */
 };
 
-bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error);
+bool cluster_files_write(const struct cluster_plan *plan, struct error *error);
 /* Adds DIR/node-N/ for the plan's only node, which joins the cluster of an existing directory. */
-bool cluster_files_add_node(const struct cluster_plan *plan, struct init_error *error);
+bool cluster_files_add_node(const struct cluster_plan *plan, struct error *error);
 /* Creates a file with a new key for the secrets or for an archive. */
-bool cluster_files_write_key(const char *path, struct init_error *error);
+bool cluster_files_write_key(const char *path, struct error *error);
 /* Writes the path of a node's directory to `out` and returns `out`. */
 const char *cluster_files_node_directory(const struct cluster_plan *plan, const struct planned_node *node,
                                          char out[INIT_PATH_SIZE]);

@@ -36,10 +36,10 @@ static int parse(const struct cli_command *self, const struct cli_option *option
     return status;
 }
 
-static int finish(const struct cli_command *self, bool ok, const struct init_error *error)
+static int finish(const struct cli_command *self, bool ok, const struct error *error)
 {
     if (!ok) {
-        cli_error(self, "%s", error->text);
+        cli_error(self, "%s", error->message);
     }
     return ok ? CLI_OK : CLI_FAILED;
 }
@@ -85,7 +85,7 @@ static int issue(const struct cli_command *self, int argc, char **argv)
     prefix = prefix != NULL ? prefix : request.common_name;
     struct authority authority = {0};
     struct key_pair issued = {0};
-    struct init_error error;
+    struct error error;
     bool ok = authority_load(&authority, directory, &error) &&
               authority_issue(&authority, &request, &issued, &error) &&
               key_pair_write(&issued, prefix, &error);
@@ -108,7 +108,7 @@ struct renewal {
 
 /* Returns true if the authority has issued the certificate in `path`. A renewal by another CA would cut off
  * everyone who does not trust that CA, so it needs an explicit --ca. */
-static bool check_same_issuer(const struct authority *authority, const char *path, struct init_error *error)
+static bool check_same_issuer(const struct authority *authority, const char *path, struct error *error)
 {
     X509 *old = certificate_read(path, error);
     if (old == NULL) {
@@ -123,7 +123,7 @@ static bool check_same_issuer(const struct authority *authority, const char *pat
 }
 
 static bool renew_file(const struct authority *authority, const char *path, struct renewal *r,
-                       struct init_error *error)
+                       struct error *error)
 {
     X509 *old = certificate_read(path, error);
     if (old == NULL) {
@@ -164,7 +164,7 @@ static bool trusts_only(const struct authority *authority, const char *path)
 }
 
 /* Updates the copies of the CA's files in the directory of a node or a client, unless they are current. */
-static bool update_trust(const struct authority *authority, const char *directory, struct init_error *error)
+static bool update_trust(const struct authority *authority, const char *directory, struct error *error)
 {
     char path[INIT_PATH_SIZE], crl_path[INIT_PATH_SIZE];
     if (access(init_path(path, directory, "ca.crt"), F_OK) != 0) {
@@ -193,7 +193,7 @@ static bool update_trust(const struct authority *authority, const char *director
 }
 
 static bool renew_node(const struct authority *authority, const char *directory, struct renewal *r,
-                       unsigned *count, struct init_error *error)
+                       unsigned *count, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     if (access(init_path(path, directory, "node.crt"), F_OK) != 0) {
@@ -201,13 +201,13 @@ static bool renew_node(const struct authority *authority, const char *directory,
     }
 
     /* The directory of a node that was removed may remain, with a revoked certificate. */
-    struct init_error cause;
+    struct error cause;
     X509 *old = certificate_read(path, &cause);
     bool is_renewable = old != NULL && (r->has_new_key || crl_check_not_revoked(authority, old, &cause)) &&
                         check_same_issuer(authority, path, &cause);
     X509_free(old);
     if (!is_renewable) {
-        cli_line(stdout, "kept     %s: %s", path, cause.text);
+        cli_line(stdout, "kept     %s: %s", path, cause.message);
         return true;
     }
 
@@ -218,7 +218,7 @@ static bool renew_node(const struct authority *authority, const char *directory,
 }
 
 /* Renews every node's certificate in a directory of `flotilla init`, and its CA if that would limit them. */
-static bool renew_cluster(const char *directory, struct renewal *r, struct init_error *error)
+static bool renew_cluster(const char *directory, struct renewal *r, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     struct authority authority = {0};
@@ -269,7 +269,7 @@ static int renew(const struct cli_command *self, int argc, char **argv)
         CRL_URL_OPTION(r.request.crl_url),
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
-    struct init_error error;
+    struct error error;
     if (status == CLI_OK && is_directory(path)) {
         bool ok = directory == default_directory && r.hosts.count == 0
                       ? renew_cluster(path, &r, &error)
@@ -297,7 +297,7 @@ static int revoke_certificate(const struct cli_command *self, int argc, char **a
     }
 
     struct authority authority = {0};
-    struct init_error error;
+    struct error error;
     unsigned added;
     X509 *certificate = certificate_read(path, &error);
     bool ok = certificate != NULL && authority_load(&authority, directory, &error) &&
@@ -329,7 +329,7 @@ static int create_authority(const struct cli_command *self, int argc, char **arg
     }
 
     struct authority authority = {0};
-    struct init_error error;
+    struct error error;
     bool ok = authority_create(&authority, directory, lifetime_ms, crl_url, &error);
     if (ok) {
         print_certificate(authority.pair.certificate);

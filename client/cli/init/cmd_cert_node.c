@@ -13,7 +13,7 @@ struct new_node {
     struct node_config parsed;   /* The arguments, which the node's own parser has checked. */
     char join_text[CONFIG_PEERS_MAX * ADDRESS_TEXT_SIZE];
     struct cluster_plan plan;
-    struct init_error error;
+    struct error error;
 };
 
 static bool load_existing(struct new_node *n)
@@ -94,7 +94,7 @@ static int create_node(const struct cli_command *self, struct new_node *n)
                  : !cluster_files_add_node(&n->plan, &n->error) ? CLI_FAILED
                                                                 : CLI_OK;
     if (status != CLI_OK) {
-        cli_error(self, "%s", n->error.text);
+        cli_error(self, "%s", n->error.message);
         return status;
     }
     cluster_files_node_directory(&n->plan, node, directory);

@@ -17,7 +17,7 @@ struct init {
     struct port_options ports;
     struct node_config config; /* Holds the values that the node's own parser has checked. */
     struct cluster_plan plan;
-    struct init_error error;
+    struct error error;
 };
 
 static bool parse_setting(struct init *init, const char *name, const char *text)
@@ -228,7 +228,7 @@ static int create_cluster(const struct cli_command *self, struct init *init)
     if (status == CLI_OK) {
         print_next_steps(&init->plan, init->cluster_id != NULL);
     } else {
-        cli_error(self, "%s", init->error.text);
+        cli_error(self, "%s", init->error.message);
     }
     return status;
 }

@@ -12,7 +12,7 @@
 
 /* Returns the list, or NULL. A missing file is an error, because a new list would lack the earlier entries.
  */
-static X509_CRL *read_crl(const struct authority *authority, struct init_error *error)
+static X509_CRL *read_crl(const struct authority *authority, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     FILE *file = fopen(init_path(path, authority->directory, "ca.crl"), "re");
@@ -32,7 +32,7 @@ static X509_CRL *read_crl(const struct authority *authority, struct init_error *
 
 /* Like read_crl, for a change. Without the lock, one of two concurrent changes would be lost. The caller must
  * call unlock_crl, even after a failure. */
-static X509_CRL *lock_crl(const struct authority *authority, int *lock, struct init_error *error)
+static X509_CRL *lock_crl(const struct authority *authority, int *lock, struct error *error)
 {
     *lock = open(authority->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (*lock < 0 || flock(*lock, LOCK_EX) != 0) {
@@ -50,7 +50,7 @@ static void unlock_crl(X509_CRL *crl, int lock)
     }
 }
 
-static bool write_crl(const X509_CRL *crl, const char *path, struct init_error *error)
+static bool write_crl(const X509_CRL *crl, const char *path, struct error *error)
 {
     char *data = NULL;
     BIO *pem = BIO_new(BIO_s_mem());
@@ -61,7 +61,7 @@ static bool write_crl(const X509_CRL *crl, const char *path, struct init_error *
     return ok;
 }
 
-bool crl_copy(const struct authority *authority, const char *path, struct init_error *error)
+bool crl_copy(const struct authority *authority, const char *path, struct error *error)
 {
     X509_CRL *crl = read_crl(authority, error);
     bool ok = crl != NULL && write_crl(crl, path, error);
@@ -84,7 +84,7 @@ static bool increment_number(X509_CRL *crl)
 }
 
 /* Signs the next version of the list, and replaces the authority's file. */
-static bool publish(const struct authority *authority, X509_CRL *crl, struct init_error *error)
+static bool publish(const struct authority *authority, X509_CRL *crl, struct error *error)
 {
     char path[INIT_PATH_SIZE];
     ASN1_TIME *start = X509_gmtime_adj(NULL, -CERTIFICATE_BACKDATE_S);
@@ -97,7 +97,7 @@ static bool publish(const struct authority *authority, X509_CRL *crl, struct ini
               : init_fail_openssl(error, "sign the CRL");
 }
 
-bool crl_create(const struct authority *authority, struct init_error *error)
+bool crl_create(const struct authority *authority, struct error *error)
 {
     X509 *issuer = authority->pair.certificate;
     X509_CRL *crl = X509_CRL_new();
@@ -113,7 +113,7 @@ bool crl_create(const struct authority *authority, struct init_error *error)
     return ok;
 }
 
-bool crl_reissue(const struct authority *authority, struct init_error *error)
+bool crl_reissue(const struct authority *authority, struct error *error)
 {
     int lock;
     X509_CRL *crl = lock_crl(authority, &lock, error);
@@ -129,7 +129,7 @@ static bool is_listed(X509_CRL *crl, X509 *certificate)
     return X509_CRL_get0_by_cert(crl, NULL, certificate) == 1;
 }
 
-bool crl_check_not_revoked(const struct authority *authority, X509 *certificate, struct init_error *error)
+bool crl_check_not_revoked(const struct authority *authority, X509 *certificate, struct error *error)
 {
     X509_CRL *crl = read_crl(authority, error);
     bool ok =
@@ -140,7 +140,7 @@ bool crl_check_not_revoked(const struct authority *authority, X509 *certificate,
     return ok;
 }
 
-static bool add_entry(X509_CRL *crl, X509 *certificate, unsigned *added, struct init_error *error)
+static bool add_entry(X509_CRL *crl, X509 *certificate, unsigned *added, struct error *error)
 {
     if (is_listed(crl, certificate)) {
         return true;
@@ -160,7 +160,7 @@ static bool add_entry(X509_CRL *crl, X509 *certificate, unsigned *added, struct 
 }
 
 static bool add_entries_for_key(const struct authority *authority, X509_CRL *crl, const EVP_PKEY *key,
-                                unsigned *added, struct init_error *error)
+                                unsigned *added, struct error *error)
 {
     char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE];
     DIR *issued = opendir(init_path(directory, authority->directory, "issued"));
@@ -181,8 +181,7 @@ static bool add_entries_for_key(const struct authority *authority, X509_CRL *crl
     return ok;
 }
 
-bool crl_revoke(const struct authority *authority, X509 *certificate, unsigned *added,
-                struct init_error *error)
+bool crl_revoke(const struct authority *authority, X509 *certificate, unsigned *added, struct error *error)
 {
     if (X509_check_ca(certificate) != 0) {
         return init_fail(error,

@@ -10,16 +10,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-bool init_fail(struct init_error *error, const char *format, ...)
+bool init_fail(struct error *error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(error->text, sizeof(error->text), format, arguments);
+    (void)error_vset(error, ERR_INVALID_ARGUMENT, format, arguments);
     va_end(arguments);
     return false;
 }
 
-bool init_fail_openssl(struct init_error *error, const char *action)
+bool init_fail_openssl(struct error *error, const char *action)
 {
     const char *reason = ERR_reason_error_string(ERR_get_error());
     ERR_clear_error();
@@ -33,7 +33,7 @@ const char *init_path(char out[INIT_PATH_SIZE], const char *directory, const cha
     return out;
 }
 
-bool init_create_directory(const char *path, struct init_error *error)
+bool init_create_directory(const char *path, struct error *error)
 {
     if (mkdir(path, 0700) == 0) {
         return true;
@@ -65,7 +65,7 @@ static bool write_all(int fd, const char *data, size_t size)
     return true;
 }
 
-bool init_create_file(const char *path, mode_t mode, const void *data, size_t size, struct init_error *error)
+bool init_create_file(const char *path, mode_t mode, const void *data, size_t size, struct error *error)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0) {
@@ -82,7 +82,7 @@ bool init_create_file(const char *path, mode_t mode, const void *data, size_t si
     return ok;
 }
 
-bool init_replace_file(const char *path, mode_t mode, const void *data, size_t size, struct init_error *error)
+bool init_replace_file(const char *path, mode_t mode, const void *data, size_t size, struct error *error)
 {
     char temporary[INIT_PATH_SIZE];
     snprintf(temporary, sizeof(temporary), "%.4200s.new", path);

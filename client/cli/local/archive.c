@@ -28,13 +28,13 @@ static bool resolve_directory(struct local_cluster *c, const char *path, char ou
 static bool create_key(struct local_cluster *c, const char *path, const char *directory)
 {
     char cuts[INIT_PATH_SIZE];
-    struct init_error error;
+    struct error error;
     if (directory[0] != 0 && access(init_path(cuts, directory, "cuts"), F_OK) == 0) {
         return local_fail(c,
                           "%s holds an archive, but its key %s is missing; name it with --archive-key-file",
                           directory, path);
     }
-    return cluster_files_write_key(path, &error) || local_fail(c, "%s", error.text);
+    return cluster_files_write_key(path, &error) || local_fail(c, "%s", error.message);
 }
 
 static bool is_inside(const char *path, const char *directory)

@@ -138,7 +138,7 @@ static void prepare_node(const struct dev *d)
 static bool make_directory(struct dev *d)
 {
     char path[PATH_MAX], key[PATH_MAX + 32];
-    struct init_error error;
+    struct error error;
     if (d->kept_directory != NULL) {
         snprintf(path, sizeof(path), "%s", d->kept_directory);
         local_make_parents(path);
@@ -151,7 +151,7 @@ static bool make_directory(struct dev *d)
     snprintf(key, sizeof(key), "%s/" SECRETS_KEY_FILE, path);
     if (access(key, F_OK) == 0 || cluster_files_write_key(key, &error))
         return true;
-    cli_error(d->command, "%s", error.text);
+    cli_error(d->command, "%s", error.message);
     return false;
 }
 

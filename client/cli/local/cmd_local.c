@@ -639,9 +639,15 @@ static int traffic(const struct cli_command *self, int argc, char **argv)
         return CLI_FAILED;
     }
     struct flotilla_client *client = local_connect_as_admin(c);
-    struct shop *shop = client != NULL ? shop_open(client, c->error, sizeof(c->error)) : NULL;
-    if (shop == NULL) {
+    if (client == NULL) {
         cli_error(self, "%s", c->error);
+        return CLI_FAILED;
+    }
+
+    struct error error;
+    struct shop *shop = shop_open(client, &error);
+    if (shop == NULL) {
+        cli_error(self, "%s", error_describe(&error));
         flotilla_client_destroy(client);
         return CLI_FAILED;
     }

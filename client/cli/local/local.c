@@ -403,14 +403,14 @@ static struct planned_node plan_node(const struct local_node *n)
 bool local_secure(struct local_cluster *c)
 {
     char directory[4200];
-    struct init_error error;
+    struct error error;
     struct cluster_plan plan = {.directory = directory, .cluster_id = c->cluster_id, .count = c->count};
     local_security_path(c, "", directory, sizeof(directory));
     for (unsigned i = 0; i < c->count; i++) {
         plan.nodes[i] = plan_node(&c->nodes[i]);
     }
     c->secure = cluster_files_write(&plan, &error);
-    return c->secure ? local_save(c) : local_fail(c, "%s", error.text);
+    return c->secure ? local_save(c) : local_fail(c, "%s", error.message);
 }
 
 bool local_admin_profile(struct local_cluster *c, struct client_profile *profile)
@@ -418,7 +418,9 @@ bool local_admin_profile(struct local_cluster *c, struct client_profile *profile
     char path[4200];
     memset(profile, 0, sizeof(*profile));
     local_security_path(c, "admin/context.json", path, sizeof(path));
-    return !c->secure || client_profile_load(profile, path, c->error, sizeof(c->error));
+    struct error error;
+    return !c->secure || client_profile_load(profile, path, &error) ||
+           local_fail(c, "%s", error_describe(&error));
 }
 
 /* ---- further nodes ---- */
@@ -440,7 +442,7 @@ static bool secure_node(struct local_cluster *c, const struct local_node *n)
 {
     char directory[4200], contacts[LOCAL_CONTACTS_SIZE], key[4200];
     local_security_path(c, "node-1/" SECRETS_KEY_FILE, key, sizeof(key));
-    struct init_error error;
+    struct error error;
     const struct cluster_plan plan = {.directory = directory,
                                       .cluster_id = c->cluster_id,
                                       .nodes = {plan_node(n)},
@@ -449,7 +451,7 @@ static bool secure_node(struct local_cluster *c, const struct local_node *n)
                                       .secrets_key_file = key};
     local_security_path(c, "", directory, sizeof(directory));
     local_contacts(c, n->id, contacts);
-    return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.text);
+    return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.message);
 }
 
 bool local_add_node(struct local_cluster *c, const char *host, unsigned replaces)

@@ -206,7 +206,7 @@ bool local_has_own_secrets_key(const struct local_cluster *c)
 static void secrets_key_argument(const struct local_cluster *c, struct arguments *a)
 {
     char path[4200];
-    struct init_error error;
+    struct error error;
     if (local_has_own_secrets_key(c) || c->secure) {
         return;
     }

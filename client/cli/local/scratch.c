@@ -71,7 +71,7 @@ static json_t *poll_status(struct local_poll *p)
     const int64_t start_ms = now_ms();
     cli_cluster_status(p->client,
                        (int)min_i64(p->response_ms, max_i64(p->deadline_ms - start_ms, RESPONSE_MS)),
-                       &cluster, NULL, 0);
+                       &cluster, NULL);
     const int64_t cost_ms = now_ms() - start_ms;
     note_progress(p, cluster);
     /* A node also does the work for a response that comes too late. */

@@ -8,6 +8,7 @@
 #include "client/cli/pipe/aggregator.h"
 
 #include "client/cli/pipe/aggregator_format.h"
+#include "proto/error.h"
 #include "proto/util/memory.h"
 #include <errno.h>
 #include <search.h>
@@ -330,7 +331,7 @@ static void end_aggregate(struct aggregator *a, struct group *g, int64_t now_ms)
 
 /* Returns true if a new part may join its group with the given state. Otherwise it fills `error`. */
 static bool admits(const struct aggregator *a, const struct group *g, const struct pipe_part *part,
-                   const struct part_state *state, size_t record_size, char error[PIPE_ERROR_SIZE])
+                   const struct part_state *state, size_t record_size, struct error *error)
 {
     size_t name_size = strlen(g->name);
     /* This is an upper bound, because a part takes more space in its record than in the aggregate. */
@@ -339,27 +340,28 @@ static bool admits(const struct aggregator *a, const struct group *g, const stru
     bool completes = g->open != NULL && g->open_count + 1 == state->count;
 
     if (g->timed_out_count > 0)
-        snprintf(error, PIPE_ERROR_SIZE,
-                 "the part is late: its aggregate has timed out; consider a longer timeout");
+        (void)error_set(error, ERR_INVALID_ARGUMENT,
+                        "the part is late: its aggregate has timed out; consider a longer timeout");
     else if (part->count != state->count)
-        snprintf(error, PIPE_ERROR_SIZE,
-                 "the part has the count %u, but its aggregate has %u; all parts must agree", part->count,
-                 state->count);
+        (void)error_set(error, ERR_INVALID_ARGUMENT,
+                        "the part has the count %u, but its aggregate has %u; all parts must agree",
+                        part->count, state->count);
     else if (name_size > AGGREGATE_MAX_ID_SIZE || strlen(part->id) > AGGREGATE_MAX_ID_SIZE)
-        snprintf(error, PIPE_ERROR_SIZE,
-                 "the id of the part or its aggregate exceeds %d bytes; use a shorter one",
-                 AGGREGATE_MAX_ID_SIZE);
+        (void)error_set(error, ERR_TOO_LARGE,
+                        "the id of the part or its aggregate exceeds %d bytes; use a shorter one",
+                        AGGREGATE_MAX_ID_SIZE);
     else if (part->count > AGGREGATE_MAX_PARTS || g->open_count >= AGGREGATE_MAX_PARTS)
-        snprintf(error, PIPE_ERROR_SIZE, "the aggregate would exceed %d parts; lower its count or timeout",
-                 AGGREGATE_MAX_PARTS);
+        (void)error_set(error, ERR_TOO_LARGE,
+                        "the aggregate would exceed %d parts; lower its count or timeout",
+                        AGGREGATE_MAX_PARTS);
     else if (bytes > AGGREGATE_MAX_BYTES)
-        snprintf(error, PIPE_ERROR_SIZE,
-                 "the aggregate would exceed %d bytes; shrink the parts with a transform step",
-                 AGGREGATE_MAX_BYTES);
+        (void)error_set(error, ERR_TOO_LARGE,
+                        "the aggregate would exceed %d bytes; shrink the parts with a transform step",
+                        AGGREGATE_MAX_BYTES);
     else if (!completes && a->memory_bytes + part_memory_bytes(part->id, record_size) > a->rules.memory_bytes)
-        snprintf(error, PIPE_ERROR_SIZE,
-                 "the aggregates would exceed %zu bytes of memory; lower `timeout` or `remember`",
-                 a->rules.memory_bytes);
+        (void)error_set(error, ERR_TOO_LARGE,
+                        "the aggregates would exceed %zu bytes of memory; lower `timeout` or `remember`",
+                        a->rules.memory_bytes);
     else
         return true;
     return false;
@@ -380,9 +382,9 @@ static void add_part(struct aggregator *a, struct group *g, const struct aggrega
     }
     part_state_encode(&a->record, &state);
 
-    char error[PIPE_ERROR_SIZE];
-    if (!admits(a, g, &input->part, &state, a->record.size, error)) {
-        a->sink.reject(a->sink.data, &input->message, error);
+    struct error error;
+    if (!admits(a, g, &input->part, &state, a->record.size, &error)) {
+        a->sink.reject(a->sink.data, &input->message, error_describe(&error));
         return;
     }
     part_put(a, g, input->part.id, &state, a->record.data, a->record.size);

@@ -50,12 +50,11 @@ static void print_field(const char *name, size_t name_size, const char *value, s
 
 static void print_value(struct codec *codec, const struct pipe_message *m)
 {
-    char error[CODEC_ERROR_SIZE];
     struct bytes json = {0};
     int32_t id = schema_prefix_id(m->value, m->value_size);
     if (id == 0)
         print_field("value", strlen("value"), m->value, m->value_size);
-    else if (codec != NULL && codec_decode(codec, m->value, m->value_size, &json, error, sizeof(error)) == 0)
+    else if (codec != NULL && codec_decode(codec, m->value, m->value_size, &json, NULL) == 0)
         cli_line(stdout, "  value (schema id %d): %.*s", (int)id, (int)json.size, (const char *)json.data);
     else
         cli_line(stdout, "  value (schema id %d): %zu bytes", (int)id, m->value_size);

@@ -82,22 +82,22 @@ static void describe_compile_error(struct expression_error *error, const char *t
         text += strlen(prefix);
     if (strncmp(text, UNAVAILABLE, strlen(UNAVAILABLE)) == 0) {
         text += strlen(UNAVAILABLE);
-        snprintf(error->text, sizeof(error->text), "%.*s is not available in a pipe", (int)strcspn(text, "/"),
-                 text);
+        (void)error_set(&error->cause, ERR_INVALID_ARGUMENT, "%.*s is not available in a pipe",
+                        (int)strcspn(text, "/"), text);
         return;
     }
     const char *at = strstr(text, location);
     if (at != NULL)
         error->line = strtoul(at + strlen(location), NULL, 10);
-    snprintf(error->text, sizeof(error->text), "%s", text);
-    cut_at(error->text, location);
-    cut_at(error->text, " (Unix shell");
+    (void)error_set(&error->cause, ERR_INVALID_ARGUMENT, "%s", text);
+    cut_at(error->cause.message, location);
+    cut_at(error->cause.message, " (Unix shell");
 }
 
 static void on_compile_error(void *data, jv message)
 {
     struct expression_error *error = data;
-    if (error->text[0] == 0 && jv_get_kind(message) == JV_KIND_STRING)
+    if (error->cause.code == 0 && jv_get_kind(message) == JV_KIND_STRING)
         describe_compile_error(error, jv_string_value(message));
     jv_free(message);
 }
@@ -115,7 +115,7 @@ static bool compile(struct expression *e, const char *program, struct expression
     jq_set_error_cb(e->jq, NULL, NULL);
     if (!is_valid || number_keep_constants())
         return is_valid;
-    snprintf(error->text, sizeof(error->text), "jq would round a constant integer of 2^53 or more");
+    (void)error_set(&error->cause, ERR_INVALID_ARGUMENT, "jq would round a constant integer of 2^53 or more");
     return false;
 }
 
@@ -125,8 +125,8 @@ struct expression *expression_compile(const char *text, struct expression_error 
     *error = (struct expression_error){.line = 1};
     bool imports = begins_with_word(text, "import") || begins_with_word(text, "include");
     if (imports || mentions(text, "$ENV")) {
-        snprintf(error->text, sizeof(error->text), "%s not available in a pipe",
-                 imports ? "modules are" : "$ENV is");
+        (void)error_set(&error->cause, ERR_INVALID_ARGUMENT, "%s not available in a pipe",
+                        imports ? "modules are" : "$ENV is");
         return NULL;
     }
     struct expression *e = memory_zalloc(sizeof(*e));

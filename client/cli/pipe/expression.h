@@ -6,6 +6,7 @@
 #define CLI_PIPE_EXPRESSION_H
 
 #include "client/cli/pipe/message.h"
+#include "proto/error.h"
 #include <jv.h>
 #include <stdbool.h>
 
@@ -13,7 +14,7 @@ enum expression_variable { EXPRESSION_KEY, EXPRESSION_HEADERS, EXPRESSION_TIMEST
 
 struct expression_error {
     size_t line; /* Within the expression, from 1. */
-    char text[PIPE_ERROR_SIZE];
+    struct error cause;
 };
 
 /* Returns NULL, with the first error, if the text is not a valid expression. */

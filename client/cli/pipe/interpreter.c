@@ -226,11 +226,11 @@ static bool is_encoded(const struct interpreter *s, const struct pipe_message *m
 /* Replaces an encoded value with its JSON, which is valid until the next conversion. */
 static bool decode(struct interpreter *s, struct pipe_message *m)
 {
-    char error[CODEC_ERROR_SIZE];
-    int status = s->list->convert(s->list->data, NULL, &m->value, &m->value_size, error);
+    struct error error;
+    int status = s->list->convert(s->list->data, NULL, &m->value, &m->value_size, &error);
     if (status != CODEC_ERR_CONTENT)
         s->status = status;
-    return status == 0 || fail(s, "cannot decode the value: %s", error);
+    return status == 0 || fail(s, "cannot decode the value: %s", error_describe(&error));
 }
 
 static bool parse(struct interpreter *s, struct item *item)
@@ -413,9 +413,9 @@ static bool make_text(struct interpreter *s, struct item *item)
 static bool encode(struct interpreter *s, struct item *item)
 {
     struct pipe_message *m = &item->output.message;
-    char error[CODEC_ERROR_SIZE];
-    if (s->list->convert(s->list->data, s->step, &m->value, &m->value_size, error) != 0)
-        return fail(s, "%s", error);
+    struct error error;
+    if (s->list->convert(s->list->data, s->step, &m->value, &m->value_size, &error) != 0)
+        return fail(s, "%s", error_describe(&error));
     m->value = keep_bytes(s, m->value, m->value_size);
     /* Later steps see what a consumer would, such as the schema's defaults. */
     jv_free(item->value);

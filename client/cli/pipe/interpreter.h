@@ -12,7 +12,7 @@ struct step_list {
     /* Encodes `*value` for a step's translation, or decodes it if `step` is NULL. Replaces the value with the
      * result, which is valid until the next call. Returns the errors of codec.h. */
     int (*convert)(void *data, const struct step *step, const void **value, size_t *size,
-                   char error[CODEC_ERROR_SIZE]);
+                   struct error *error);
     void *data;
     struct child_progress *progress; /* NULL outside a child process. */
 };

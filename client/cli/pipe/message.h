@@ -8,7 +8,7 @@
 #define PIPE_HEADER_PART  "part"  /* The number of this part, from 0. */
 #define PIPE_HEADER_PARTS "parts" /* The number of parts. */
 
-enum { PIPE_ERROR_SIZE = 512 };
+enum { PIPE_ERROR_SIZE = 512 }; /* Limits the text that a dead letter carries in a header. */
 
 /* The struct does not own the memory that it points to. */
 struct pipe_message {

@@ -140,7 +140,7 @@ static struct expression *read_expression(struct loader *l, const struct documen
         /* Only a literal block keeps its line breaks. Its text begins on the line after the "|". */
         bool is_literal = field->value->data.scalar.style == YAML_LITERAL_SCALAR_STYLE;
         mistake(&l->mistakes, document_line(field->value) + (is_literal ? error.line : 0),
-                "invalid jq expression in %s: %s", field->key, error.text);
+                "invalid jq expression in %s: %s", field->key, error_describe(&error.cause));
     }
     return e;
 }
@@ -393,19 +393,18 @@ struct pipe_plan *pipe_plan_load(const char *path)
     return NULL;
 }
 
-int pipe_plan_bind(struct pipe_plan *plan, struct flotilla_client *client, int timeout_ms, char *error,
-                   size_t error_size)
+int pipe_plan_bind(struct pipe_plan *plan, struct flotilla_client *client, int timeout_ms,
+                   struct error *error)
 {
-    char cause[CODEC_ERROR_SIZE];
     size_t line = 0;
     /* A remembered failure would make dead letters of messages whose schema was registered since. */
     if (plan->codec == NULL)
         plan->codec = codec_create(client, timeout_ms, 0);
-    int status = pipe_steps_bind(plan->steps, plan->codec, &line, cause, sizeof(cause));
+    int status = pipe_steps_bind(plan->steps, plan->codec, &line, error);
     if (status == 0 && plan->final_steps != NULL)
-        status = pipe_steps_bind(plan->final_steps, plan->codec, &line, cause, sizeof(cause));
+        status = pipe_steps_bind(plan->final_steps, plan->codec, &line, error);
     if (status != 0)
-        snprintf(error, error_size, "%s:%zu: %s", ((struct stored_plan *)plan)->path, line, cause);
+        error_wrap(error, "%s:%zu", ((struct stored_plan *)plan)->path, line);
     return status;
 }
 

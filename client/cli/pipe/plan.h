@@ -5,6 +5,7 @@
 #include "client/cli/pipe/aggregator.h"
 #include "client/cli/pipe/steps.h"
 #include "client/cli/schemas/codec.h"
+#include "proto/error.h"
 
 struct pipe_plan {
     const char *name; /* Instances with the same name share the work. It is valid as part of a topic name. */
@@ -28,8 +29,8 @@ struct pipe_plan {
 struct pipe_plan *pipe_plan_load(const char *path);
 /* Reads the schemas that the file names, and lets the steps decode values while `client` exists. Returns 0,
  * or a library error whose text has the line in the file. The caller may then repeat the call. */
-int pipe_plan_bind(struct pipe_plan *plan, struct flotilla_client *client, int timeout_ms, char *error,
-                   size_t error_size);
+int pipe_plan_bind(struct pipe_plan *plan, struct flotilla_client *client, int timeout_ms,
+                   struct error *error);
 void pipe_plan_destroy(struct pipe_plan *plan); /* Accepts NULL. */
 
 #endif

@@ -78,10 +78,10 @@ static const char *get_text(struct reader *in)
     return get_data(in, &(size_t){0});
 }
 
-static void get_error(struct reader *in, char *error, size_t error_size)
+static const char *get_error_text(struct reader *in)
 {
     const char *text = get_text(in);
-    snprintf(error, error_size, "%s", text != NULL ? text : "");
+    return text != NULL ? text : "";
 }
 
 /* Reads the length of an array and allocates it. An element takes at least 8 bytes of the frame. */
@@ -194,7 +194,7 @@ static void put_result(const struct pipe_steps *s, struct bytes *out, const stru
 static void get_result(struct pipe_steps *s, struct reader *in, struct pipe_result *result)
 {
     result->status = (int)reader_u32(in);
-    get_error(in, result->error, sizeof(result->error));
+    snprintf(result->error, sizeof(result->error), "%s", get_error_text(in));
     struct pipe_output *outputs = get_array(s, in, sizeof(*outputs), &result->count);
     for (struct pipe_output *o = outputs; o < outputs + result->count; o++) {
         get_message(s, in, &o->message);
@@ -218,7 +218,7 @@ static struct bytes *begin_frame(struct pipe_steps *s, enum frame_kind kind)
 /* ---- the child ---- */
 
 static int convert_in_parent(void *data, const struct step *step, const void **value, size_t *size,
-                             char error[CODEC_ERROR_SIZE])
+                             struct error *error)
 {
     struct pipe_steps *s = data;
     struct bytes *out = begin_frame(s, FRAME_CONVERT);
@@ -228,7 +228,9 @@ static int convert_in_parent(void *data, const struct step *step, const void **v
     if (!child_exchange(&s->child, &in))
         _exit(CLI_FAILED);
     int status = (int)reader_u32(&in);
-    get_error(&in, error, CODEC_ERROR_SIZE);
+    const char *message = get_error_text(&in);
+    if (status != 0)
+        (void)error_set(error, status, "%s", message);
     *value = get_data(&in, size);
     return status;
 }
@@ -285,13 +287,12 @@ int pipe_steps_serve(void)
 
 /* ---- the parent ---- */
 
-static int convert(void *data, const struct step *step, const void **value, size_t *size,
-                   char error[CODEC_ERROR_SIZE])
+static int convert(void *data, const struct step *step, const void **value, size_t *size, struct error *error)
 {
     struct pipe_steps *s = data;
     if (step != NULL)
-        return encoder_encode(step->translation.encoder, value, size, error, CODEC_ERROR_SIZE);
-    int status = codec_decode(s->codec, *value, *size, &s->decoded, error, CODEC_ERROR_SIZE);
+        return encoder_encode(step->translation.encoder, value, size, error);
+    int status = codec_decode(s->codec, *value, *size, &s->decoded, error);
     *value = s->decoded.data;
     *size = s->decoded.size;
     return status;
@@ -304,11 +305,11 @@ static bool serve_convert(struct pipe_steps *s, struct reader *in)
     const void *value = get_data(in, &size);
     if (value == NULL || (step == NULL && (s->codec == NULL || schema_prefix_id(value, size) == 0)))
         return false;
-    char error[CODEC_ERROR_SIZE] = "";
-    int status = convert(s, step, &value, &size, error);
+    struct error error;
+    int status = convert(s, step, &value, &size, &error);
     struct bytes *out = child_begin_frame(&s->child);
     bytes_put_u32(out, (uint32_t)status);
-    put_text(out, error);
+    put_text(out, status != 0 ? error_describe(&error) : "");
     put_data(out, status == 0 ? value : NULL, size);
     return true;
 }
@@ -436,7 +437,7 @@ void pipe_steps_add(struct pipe_steps *s, const struct step *step)
     s->has_expressions |= step_has_expression(step);
 }
 
-int pipe_steps_bind(struct pipe_steps *s, struct codec *codec, size_t *line, char *error, size_t error_size)
+int pipe_steps_bind(struct pipe_steps *s, struct codec *codec, size_t *line, struct error *error)
 {
     int status = 0;
     s->codec = codec;
@@ -445,7 +446,7 @@ int pipe_steps_bind(struct pipe_steps *s, struct codec *codec, size_t *line, cha
         struct translation *t = &s->list.steps[i].translation;
         *line = t->line;
         if (t->schema != NULL && t->encoder == NULL)
-            status = encoder_create(&t->encoder, codec, t->schema, t->type, error, error_size);
+            status = encoder_create(&t->encoder, codec, t->schema, t->type, error);
     }
     return status;
 }

@@ -5,6 +5,7 @@
 #include "client/cli/pipe/expression.h"
 #include "client/cli/pipe/steps.h"
 #include "client/cli/schemas/codec.h"
+#include "proto/error.h"
 
 enum step_kind {
     STEP_FILTER,
@@ -44,8 +45,7 @@ struct pipe_steps *pipe_steps_create(void);
 void pipe_steps_add(struct pipe_steps *steps, const struct step *step);
 /* Lets the steps decode with `codec`, and creates the missing encoders. Returns 0, or a library error and the
  * line of the translation that caused it. */
-int pipe_steps_bind(struct pipe_steps *steps, struct codec *codec, size_t *line, char *error,
-                    size_t error_size);
+int pipe_steps_bind(struct pipe_steps *steps, struct codec *codec, size_t *line, struct error *error);
 void pipe_steps_destroy(struct pipe_steps *steps); /* Accepts NULL. */
 
 /* Parses a decimal number of parts. Returns 0 unless it is between 1 and UINT32_MAX. */

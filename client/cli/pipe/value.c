@@ -54,6 +54,18 @@ static bool skip_token(struct scanner *s)
     return skip(s, "true") || skip(s, "false") || skip(s, "null") || skip_number(s);
 }
 
+/* Consumes the result of a failed parse. jq appends the whole input to its message, which is cut off here. */
+static jv describe_parse_error(jv invalid)
+{
+    jv cause = jv_invalid_get_msg(invalid);
+    const char *reason = jv_string_value(cause), *quotation = strstr(reason, " (while parsing");
+    int length = (int)(quotation != NULL ? (size_t)(quotation - reason) : strlen(reason));
+
+    jv result = jv_invalid_with_msg(jv_string_fmt("the value is not JSON: %.*s", length, reason));
+    jv_free(cause);
+    return result;
+}
+
 jv value_parse(const void *text, size_t size)
 {
     if (size > VALUE_BYTES_MAX)
@@ -73,12 +85,7 @@ jv value_parse(const void *text, size_t size)
     jv_free(copy);
     if (jv_is_valid(value))
         return value;
-    jv cause = jv_invalid_get_msg(value);
-    const char *reason = jv_string_value(cause), *quotation = strstr(reason, " (while parsing");
-    int length = (int)(quotation != NULL ? (size_t)(quotation - reason) : strlen(reason));
-    value = jv_invalid_with_msg(jv_string_fmt("the value is not JSON: %.*s", length, reason));
-    jv_free(cause);
-    return value;
+    return describe_parse_error(value);
 }
 
 /* ---- printing ---- */

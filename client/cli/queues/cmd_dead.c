@@ -231,9 +231,8 @@ static int open_holder(const struct cli_command *self, struct dead_letters *d, i
     struct cli_session *s = &d->session;
     const bool has_source = d->selection.queue != NULL;
     const char *id = count == 2 ? s->rest[1] : NULL;
-    char error[sizeof s->error];
     status = dead_letters_locate(d);
-    memcpy(error, s->error, sizeof error);
+    const struct error error = s->error;
     const bool may_be_move = !has_source && (status == 0 || status == FLOTILLA_ERR_INVALID_ARGUMENT);
     const int64_t own = may_be_move ? rank_tasks(s, s->rest[0], id) : -1;
     if (own >= 0 && (status != 0 || d->is_absent || own > rank_tasks(s, d->holder, id))) {
@@ -241,7 +240,7 @@ static int open_holder(const struct cli_command *self, struct dead_letters *d, i
         d->is_absent = false;
         return CLI_OK;
     }
-    memcpy(s->error, error, sizeof error);
+    s->error = error;
     return status != 0 ? cli_end(self, s, status) : CLI_OK;
 }
 

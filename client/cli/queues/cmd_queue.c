@@ -294,7 +294,7 @@ static int resolve(struct cli_session *s, int64_t partition, enum flotilla_start
     int status = cli_call(s, "getQueue", session_arguments(s, "queue", json_object()), &queue);
     if (cli_member(queue, "topic") != NULL) /* Otherwise the seek fails, and gives the reason. */
         status = position_resolve(s->client, cli_member_text(queue, "topic"), (int32_t)partition, start,
-                                  *value, session_timeout(s), value, CLI_ERROR(*s));
+                                  *value, session_timeout(s), value, &s->error);
     json_decref(queue);
     return status;
 }

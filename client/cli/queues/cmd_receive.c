@@ -81,7 +81,7 @@ static int receive_messages(struct receiving *r)
         struct flotilla_message shown = decoding_message(&decoding, message);
         if (!print_message(r, &shown)) {
             status = errno == EPIPE ? FLOTILLA_ERR_CLOSED : FLOTILLA_ERR_IO;
-            snprintf(CLI_ERROR(*s), "cannot write to standard output: %s", strerror(errno));
+            (void)error_set(&s->error, status, "cannot write to standard output: %s", strerror(errno));
             flotilla_release(message, NULL, 0);
             break;
         }

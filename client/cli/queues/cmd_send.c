@@ -70,26 +70,24 @@ static bool prepare(const struct cli_command *self, const struct message_options
 /* Creates the encoders, and encodes the key. Returns 0, or an error that is explained in s->error. */
 static int begin_encoding(struct cli_session *s, struct encoding *e, struct flotilla_outgoing *message)
 {
-    char error[CODEC_ERROR_SIZE];
-    int status = encoding_open(e, s->client, session_timeout(s), CLI_ERROR(*s));
-    if (status != 0 ||
-        encoder_encode(e->key.encoder, &message->key, &message->key_size, error, sizeof(error)) == 0)
+    struct error error;
+    int status = encoding_open(e, s->client, session_timeout(s), &s->error);
+    if (status != 0 || encoder_encode(e->key.encoder, &message->key, &message->key_size, &error) == 0)
         return status;
-    snprintf(CLI_ERROR(*s), "the key is invalid: %s", error);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
+    return error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT, "the key is invalid: %s", error.message);
 }
 
 /* Encodes the body of the message with this number. Returns 0, or an error that is explained in s->error. */
 static int encode_body(struct cli_session *s, const struct encoding *e, const char *noun, uint64_t number,
                        struct flotilla_outgoing *message)
 {
-    char error[CODEC_ERROR_SIZE];
+    struct error error;
     if (message->body == NULL) /* A queue has no tombstones. */
         message->body = "";
-    if (encoder_encode(e->value.encoder, &message->body, &message->body_size, error, sizeof(error)) == 0)
+    if (encoder_encode(e->value.encoder, &message->body, &message->body_size, &error) == 0)
         return 0;
-    snprintf(CLI_ERROR(*s), "%s %" PRIu64 " is invalid: %s", noun, number, error);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
+    return error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT, "%s %" PRIu64 " is invalid: %s", noun, number,
+                     error.message);
 }
 
 /* ---- queue send and exchange publish ---- */
@@ -108,7 +106,7 @@ struct sending {
     /* The library's thread writes these. It sets `first_status` after `first_error`. */
     _Atomic uint64_t confirmed, duplicates;
     atomic_int first_status;
-    char first_error[384];
+    struct error first_error;
 };
 
 static void on_confirmation(void *data, const struct flotilla_confirmation *confirmation)
@@ -118,9 +116,9 @@ static void on_confirmation(void *data, const struct flotilla_confirmation *conf
         c->confirmed++;
         c->duplicates += confirmation->is_duplicate != 0;
     } else if (c->first_status == 0) {
-        snprintf(c->first_error, sizeof(c->first_error), "%s",
-                 confirmation->message[0] != 0 ? confirmation->message
-                                               : flotilla_error_text(confirmation->status));
+        (void)error_set(&c->first_error, confirmation->status, "%s",
+                        confirmation->message[0] != 0 ? confirmation->message
+                                                      : flotilla_error_text(confirmation->status));
         c->first_status = confirmation->status;
     }
 }
@@ -170,17 +168,17 @@ static int send_lines(struct sending *c)
     while (status == 0 && c->first_status == 0 && interrupt_count() == 0 &&
            (size = getline(&line, &capacity, stdin)) > 0 && !ferror(stdin)) {
         if (c->message.id != NULL && c->sent > 0) {
-            snprintf(CLI_ERROR(c->session), "--id identifies one message, so only the first line was sent; "
-                                            "--file - sends the input as one message");
-            status = FLOTILLA_ERR_INVALID_ARGUMENT;
+            status = error_set(&c->session.error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                               "--id identifies one message, so only the first line was sent; "
+                               "--file - sends the input as one message");
             break;
         }
         status = send_body(c, line, (size_t)size - (line[size - 1] == '\n'));
         is_typed ? flush(c) : show_progress(c);
     }
     if (status == 0 && interrupt_count() == 0 && ferror(stdin)) {
-        snprintf(CLI_ERROR(c->session), "cannot read the input: %s", strerror(errno));
-        status = FLOTILLA_ERR_INVALID_ARGUMENT;
+        status = error_set(&c->session.error, FLOTILLA_ERR_INVALID_ARGUMENT, "cannot read the input: %s",
+                           strerror(errno));
     }
     free(line);
     return status;
@@ -225,11 +223,9 @@ static int send_and_confirm(struct sending *c)
     if (c->first_status == 0)
         return status;
     if (c->sent == 1)
-        snprintf(CLI_ERROR(*s), "%s", c->first_error);
-    else
-        snprintf(CLI_ERROR(*s), "%" PRIu64 " of %" PRIu64 " messages were not confirmed: %s",
-                 c->sent - c->confirmed, c->sent, c->first_error);
-    return c->first_status;
+        return error_copy(&s->error, &c->first_error);
+    return error_set(&s->error, c->first_status, "%" PRIu64 " of %" PRIu64 " messages were not confirmed: %s",
+                     c->sent - c->confirmed, c->sent, error_describe(&c->first_error));
 }
 
 static void report(const struct sending *c)

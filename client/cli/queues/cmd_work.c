@@ -44,7 +44,7 @@ struct attempt {
 static void fail(struct work *w, int status, const char *error)
 {
     if (atomic_compare_exchange_strong(&w->status, &(int){0}, status))
-        snprintf(CLI_ERROR(w->session), "%s", error);
+        (void)error_set(&w->session.error, status, "%s", error);
     flotilla_receiver_stop(w->receiver);
 }
 
@@ -115,12 +115,12 @@ static void settle_failed_job(const struct attempt *a)
 
 static void respond(struct work *w, const struct flotilla_message *request, const struct bytes *output)
 {
-    char error[sizeof(w->session.error)] = "";
+    struct error error;
     struct flotilla_outgoing reply = FLOTILLA_OUTGOING(.body = output->data, .body_size = output->size);
     if (output->size > MESSAGE_BODY_MAX)
         settle_failure(w, request, true, "the reply exceeds 16 MiB", "");
-    else if (flotilla_reply(w->sender, request, &reply, error, sizeof(error)) != 0)
-        settle_failure(w, request, false, error, "");
+    else if (flotilla_reply(w->sender, request, &reply, LIBRARY_ERROR(&error)) != 0)
+        settle_failure(w, request, false, error.message, "");
     else
         acknowledge(w, request);
 }
@@ -142,9 +142,10 @@ static void process(struct work *w, const struct flotilla_message *message)
     int error = job_run(&a.job);
     if (error != 0) {
         /* The message is not at fault, so it must not lose an attempt. */
-        char text[sizeof(w->session.error)];
-        snprintf(text, sizeof(text), "cannot run %s: %s", a.job.argv[0], strerror(error));
-        fail(w, FLOTILLA_ERR_INVALID_ARGUMENT, text);
+        struct error failure;
+        (void)error_set(&failure, FLOTILLA_ERR_INVALID_ARGUMENT, "cannot run %s: %s", a.job.argv[0],
+                        strerror(error));
+        fail(w, failure.code, failure.message);
         flotilla_release(message, NULL, 0);
     } else if (a.job.wait_status != 0) {
         settle_failed_job(&a);
@@ -161,13 +162,13 @@ static void process(struct work *w, const struct flotilla_message *message)
 static void *run_worker(void *data)
 {
     struct work *w = data;
-    char error[sizeof(w->session.error)] = "";
+    struct error error;
     const struct flotilla_message *message;
     int status;
-    while ((status = flotilla_receive(w->receiver, -1, &message, error, sizeof(error))) == 0)
+    while ((status = flotilla_receive(w->receiver, -1, &message, LIBRARY_ERROR(&error))) == 0)
         process(w, message);
     if (status != FLOTILLA_ERR_CLOSED)
-        fail(w, status, error);
+        fail(w, status, error.message);
     w->running--;
     return NULL;
 }

@@ -39,17 +39,17 @@ static int add_position(struct edit *e, json_t *arguments)
     int status = e->d.is_absent ? 0 : scan_browse(s, &e->d.selection, 2, &result);
     const json_t *messages = cli_member(result, "messages"), *first = json_array_get(messages, 0);
     if (status == 0 && json_array_size(messages) != 1) {
-        snprintf(CLI_ERROR(*s), "%s has %s with the id %s; `flotilla queue dead list %s` shows the ids",
-                 s->rest[0], first == NULL ? "no dead letter" : "several dead letters", s->rest[1],
-                 s->rest[0]);
-        status = FLOTILLA_ERR_NOT_FOUND;
+        status =
+            error_set(&s->error, FLOTILLA_ERR_NOT_FOUND,
+                      "%s has %s with the id %s; `flotilla queue dead list %s` shows the ids", s->rest[0],
+                      first == NULL ? "no dead letter" : "several dead letters", s->rest[1], s->rest[0]);
     }
     if (status == 0 && !e->is_raw &&
         (lacks_schema(arguments, first, "key", "key_schema") ||
          lacks_schema(arguments, first, "value", "value_schema"))) {
-        snprintf(CLI_ERROR(*s), "the dead letter seems to have a schema id, but cannot be decoded; choose a "
-                                "schema with --schema or --key-schema, or send the text as it is with --raw");
-        status = FLOTILLA_ERR_INVALID_ARGUMENT;
+        status = error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                           "the dead letter seems to have a schema id, but cannot be decoded; choose a "
+                           "schema with --schema or --key-schema, or send the text as it is with --raw");
     } else if (!e->is_raw) {
         keep_encoding(arguments, first, "key", "key_json");
         keep_encoding(arguments, first, "value", "value_json");
@@ -65,10 +65,10 @@ static int add_position(struct edit *e, json_t *arguments)
 static int add_bytes(struct cli_session *s, json_t *arguments, const char *name, struct encoder *encoder,
                      const void *data, size_t size)
 {
-    char error[CODEC_ERROR_SIZE];
-    if (encoder_encode(encoder, &data, &size, error, sizeof(error)) != 0) {
-        snprintf(CLI_ERROR(*s), "the new %s is invalid: %s", name, error);
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
+    struct error error;
+    if (encoder_encode(encoder, &data, &size, &error) != 0) {
+        return error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT, "the new %s is invalid: %s", name,
+                         error.message);
     }
     /* The API accepts no zero in a string, and every schema prefix has one. */
     if (data != NULL && memchr(data, 0, size) != NULL)
@@ -84,7 +84,7 @@ static int add_content(struct edit *e, json_t *arguments)
     struct bytes file = {0};
     int status = e->file != NULL ? session_read_body(s, e->file, &file) : 0;
     if (status == 0)
-        status = encoding_open(&e->encoding, s->client, session_timeout(s), CLI_ERROR(*s));
+        status = encoding_open(&e->encoding, s->client, session_timeout(s), &s->error);
     if (status == 0)
         status = add_bytes(s, arguments, "value", e->encoding.value.encoder,
                            e->body != NULL ? (const void *)e->body : file.data,
@@ -106,7 +106,8 @@ static int add_headers(struct edit *e, json_t *arguments)
         failed = json_object_setn_new(map, e->headers[i].key, e->headers[i].key_size,
                                       json_stringn(e->headers[i].value, e->headers[i].value_size));
     if (failed)
-        snprintf(CLI_ERROR(e->d.session), "the names of queues and the edited headers must be UTF-8 text");
+        (void)error_set(&e->d.session.error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                        "the names of queues and the edited headers must be UTF-8 text");
     return failed ? FLOTILLA_ERR_INVALID_ARGUMENT : 0;
 }
 

@@ -14,9 +14,9 @@ const char *dead_letters_setting(const struct flotilla_queue_info *q, const char
 
 static int ask_for_source(struct dead_letters *d, const char *problem)
 {
-    snprintf(CLI_ERROR(d->session), "the dead letters of %s %s, name the queue that holds them with --source",
-             d->session.rest[0], problem);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
+    return error_set(&d->session.error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                     "the dead letters of %s %s, name the queue that holds them with --source",
+                     d->session.rest[0], problem);
 }
 
 /* Succeeds if the exchange's bindings can lead to only one queue. */
@@ -43,12 +43,11 @@ static int follow_exchange(struct dead_letters *d, const char *exchange, const c
     json_decref(info);
     if (is_unique && d->holder[0] != 0)
         return 0;
-    snprintf(
-        CLI_ERROR(*s),
+    return error_set(
+        &s->error, FLOTILLA_ERR_INVALID_ARGUMENT,
         "the dead letters of %s go to an exchange with %s; see `flotilla exchange describe %s`, and name "
         "the queue that holds them with --source",
         s->rest[0], is_unique ? "no binding for them" : "several destinations", exchange);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
 }
 
 static int use_dead_letter_queue(struct dead_letters *d, const char *name)
@@ -108,11 +107,11 @@ static int check_is_not_holder(struct cli_session *s)
         const char *origin = cli_member_text(group, "queue");
         if (strcmp(origin, queue) == 0)
             continue;
-        snprintf(CLI_ERROR(*s),
-                 "%s holds dead letters of %s, and has none of its own. Name the queue from which they came, "
-                 "as in `flotilla queue dead list %s --source %s`",
-                 queue, origin, origin, queue);
-        status = FLOTILLA_ERR_INVALID_ARGUMENT;
+        status = error_set(
+            &s->error, FLOTILLA_ERR_INVALID_ARGUMENT,
+            "%s holds dead letters of %s, and has none of its own. Name the queue from which they came, "
+            "as in `flotilla queue dead list %s --source %s`",
+            queue, origin, origin, queue);
     }
     json_decref(summary);
     /* A user may have the right to read only the queue's dead letters. */

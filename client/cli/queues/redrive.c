@@ -14,8 +14,7 @@ int redrive_start(struct cli_session *s, const struct selection *selection, int6
     uint64_t id;
     *task = NULL;
     if (RAND_bytes((unsigned char *)&id, sizeof(id)) != 1) {
-        snprintf(CLI_ERROR(*s), "the system provides no random numbers");
-        return FLOTILLA_ERR_UNSUPPORTED;
+        return error_set(&s->error, FLOTILLA_ERR_UNSUPPORTED, "the system provides no random numbers");
     }
     json_t *arguments = selection_arguments(s, selection);
     json_object_set_new(arguments, "id", json_sprintf("%" PRIx64, id));

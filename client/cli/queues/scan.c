@@ -203,8 +203,8 @@ static int print_page(struct stream *st, const char *queue, json_t *messages)
     }
     if (fflush(stdout) == 0 && !ferror(stdout))
         return 0;
-    snprintf(CLI_ERROR(*st->session), "cannot write to standard output: %s", strerror(errno));
-    return FLOTILLA_ERR_IO;
+    return error_set(&st->session->error, FLOTILLA_ERR_IO, "cannot write to standard output: %s",
+                     strerror(errno));
 }
 
 static int export_all(struct stream *st, const struct selection *selection)
@@ -242,9 +242,8 @@ static int follow(struct stream *st, const struct selection *selection)
     int status = 0;
     if (json_object_get(arguments, "messages") != NULL) {
         json_decref(arguments);
-        snprintf(CLI_ERROR(*st->session),
-                 "--follow waits for new messages, so it cannot select one by its position");
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
+        return error_set(&st->session->error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                         "--follow waits for new messages, so it cannot select one by its position");
     }
     json_object_set_new(arguments, "from", json_string(awaits_queue ? "start" : "end"));
     cli_hint("waiting for new messages; omit --follow to see the existing ones");
@@ -285,10 +284,9 @@ static int print_stream(struct cli_session *s, const struct selection *selection
     *count = st.count;
     if (status != 0 || !listing->exports || st.lossy == 0)
         return status;
-    snprintf(CLI_ERROR(*s),
-             "the export is incomplete: it has only the first 1,000 headers of %" PRIu64 " message%s",
-             st.lossy, plural(st.lossy));
-    return FLOTILLA_ERR_TOO_LARGE;
+    return error_set(&s->error, FLOTILLA_ERR_TOO_LARGE,
+                     "the export is incomplete: it has only the first 1,000 headers of %" PRIu64 " message%s",
+                     st.lossy, plural(st.lossy));
 }
 
 int scan_print(struct cli_session *s, const struct selection *selection, const struct listing *listing,

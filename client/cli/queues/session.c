@@ -138,6 +138,6 @@ int session_read_body(struct cli_session *s, const char *path, struct bytes *bod
         fclose(in);
     if (problem == NULL)
         return 0;
-    snprintf(CLI_ERROR(*s), "cannot send %s: %s", in == stdin ? "the input" : path, problem);
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
+    return error_set(&s->error, FLOTILLA_ERR_INVALID_ARGUMENT, "cannot send %s: %s",
+                     in == stdin ? "the input" : path, problem);
 }

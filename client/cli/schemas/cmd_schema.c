@@ -63,9 +63,10 @@ static int submit(const struct cli_command *self, struct cli_session *s, const s
     /* The error message has space for only the first problems. It remains if the check is denied. */
     if (rc == FLOTILLA_ERR_INCOMPATIBLE_SCHEMA &&
         cli_client_call(s->client, "checkSchema", schema_arguments(s->rest[0], schema), false,
-                        (int)s->target.timeout_ms, &verdict, NULL, 0) == 0 &&
+                        (int)s->target.timeout_ms, &verdict, NULL) == 0 &&
         !cli_member_is_true(verdict, "compatible"))
-        snprintf(CLI_ERROR(*s), "the schema is incompatible with %s, and was not registered:", s->rest[0]);
+        (void)error_set(&s->error, rc,
+                        "the schema is incompatible with %s, and was not registered:", s->rest[0]);
     int status = cli_end(self, s, rc);
     print_problems(stderr, verdict);
     json_decref(verdict);

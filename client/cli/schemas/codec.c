@@ -1,6 +1,7 @@
 #include "client/cli/schemas/codec.h"
 
 #include "client/cli/base/cli.h"
+#include "client/cli/base/library_error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "schema/format.h"
@@ -26,9 +27,8 @@ struct compiled {
 /* The outcome of reading one id. */
 struct entry {
     struct compiled compiled;
-    int status;
+    struct error error;
     uint64_t retry_ns; /* When a failure expires. */
-    char error[CODEC_ERROR_SIZE];
 };
 
 struct codec {
@@ -64,24 +64,26 @@ static bool is_resolved(const struct resolution *r, const char *name)
 
 /* Adds a schema after its references. As in the registry, the first reference with a name defines it. */
 static int resolve(struct codec *c, struct resolution *r, const char *name,
-                   const struct flotilla_schema *schema, char *error, size_t error_size)
+                   const struct flotilla_schema *schema, struct error *error)
 {
     for (size_t i = 0; i < schema->reference_count; i++) {
         const struct flotilla_schema_reference *reference = schema->references[i];
         if (is_resolved(r, reference->name))
             continue;
         if (r->count == REFERENCES_MAX) {
-            snprintf(error, error_size, "the schema has more than %d references", REFERENCES_MAX);
-            return FLOTILLA_ERR_INVALID_SCHEMA;
+            return error_set(error, FLOTILLA_ERR_INVALID_SCHEMA, "the schema has more than %d references",
+                             REFERENCES_MAX);
         }
         const struct flotilla_schema_version *target;
-        int status = flotilla_schema_read(c->client, reference->subject, reference->version,
-                                          FLOTILLA_SCHEMA_DELETED, c->timeout_ms, &target, error, error_size);
+        int status =
+            library_result(error, flotilla_schema_read(c->client, reference->subject, reference->version,
+                                                       FLOTILLA_SCHEMA_DELETED, c->timeout_ms, &target,
+                                                       LIBRARY_ERROR(error)));
         if (status != 0)
             return status;
         r->names[r->count] = reference->name;
         r->versions[r->count++] = target;
-        status = resolve(c, r, reference->name, target->schema, error, error_size);
+        status = resolve(c, r, reference->name, target->schema, error);
         if (status != 0)
             return status;
     }
@@ -100,19 +102,19 @@ static const struct schema_format *find_format(const char *name)
 }
 
 static int compile(struct codec *c, const struct flotilla_schema_version *v, struct compiled *out,
-                   char *error, size_t error_size)
+                   struct error *error)
 {
     struct resolution r = {0};
     struct schema_work work = {.steps_left = STEPS,
                                .problem.error = {ERR_INVALID_ARGUMENT, .message = "unknown format"}};
     *out = (struct compiled){.id = v->id, .format = find_format(v->schema->format)};
     snprintf(out->label, sizeof(out->label), "%s version %" PRId32, v->subject, v->version);
-    int status = resolve(c, &r, "", v->schema, error, error_size);
+    int status = resolve(c, &r, "", v->schema, error);
     if (status == 0 &&
         (out->format == NULL || out->format->compile(r.sources, r.source_count, &out->schema, &work) != 0)) {
-        snprintf(error, error_size, "cannot compile %s: %s; use a tool as new as the cluster", out->label,
-                 error_describe(&work.problem.error));
-        status = FLOTILLA_ERR_INVALID_SCHEMA;
+        status = error_set(error, FLOTILLA_ERR_INVALID_SCHEMA,
+                           "cannot compile %s: %s; use a tool as new as the cluster", out->label,
+                           error_describe(&work.problem.error));
     }
     out->text_bytes = status == 0 ? r.text_bytes : 0;
     for (size_t i = 0; i < r.count; i++)
@@ -126,11 +128,12 @@ static void compiled_close(struct compiled *compiled)
         compiled->format->destroy(compiled->schema);
 }
 
-static int reject(const struct compiled *compiled, const struct schema_problem *problem, char *error,
-                  size_t error_size)
+static int reject(const struct compiled *compiled, const struct schema_problem *problem, struct error *error)
 {
-    snprintf(error, error_size, "%s: %s (%s)", problem->path, error_describe(&problem->error),
-             compiled->label);
+    (void)error_set(error, CODEC_ERR_CONTENT, "%s: %s (%s)", problem->path, error_describe(&problem->error),
+                    compiled->label);
+    if (error != NULL)
+        error->may_quote_message = true;
     return CODEC_ERR_CONTENT;
 }
 
@@ -141,11 +144,12 @@ static struct entry *entry_create(struct codec *c, int32_t id)
     struct entry *e = memory_checked(calloc(1, sizeof(*e)));
     const struct flotilla_schema_version *version;
     e->compiled.id = id;
-    e->status = flotilla_schema_read_id(c->client, id, c->timeout_ms, &version, e->error, sizeof(e->error));
-    if (e->status == 0)
-        e->status = compile(c, version, &e->compiled, e->error, sizeof(e->error));
-    else if (e->status == FLOTILLA_ERR_UNKNOWN_SCHEMA)
-        e->status = CODEC_ERR_CONTENT;
+    int status = flotilla_schema_read_id(c->client, id, c->timeout_ms, &version, LIBRARY_ERROR(&e->error));
+    if (status == 0)
+        (void)compile(c, version, &e->compiled, &e->error);
+    else
+        (void)library_result(&e->error, status == FLOTILLA_ERR_UNKNOWN_SCHEMA ? CODEC_ERR_CONTENT : status);
+
     e->retry_ns = cli_now_ns() + (uint64_t)c->retry_ms * NS_PER_MS;
     flotilla_result_free(version);
     return e;
@@ -183,7 +187,7 @@ static const struct entry *cache_get(struct codec *c, int32_t id)
     for (size_t i = 0; e == NULL && i < c->count; i++)
         if (c->cache[i]->compiled.id == id)
             e = cache_remove(c, i);
-    if (e != NULL && e->status != 0 && cli_now_ns() >= e->retry_ns) {
+    if (e != NULL && e->error.code != 0 && cli_now_ns() >= e->retry_ns) {
         entry_destroy(e);
         e = NULL;
     }
@@ -207,19 +211,18 @@ void codec_destroy(struct codec *c)
     free(c);
 }
 
-int codec_decode(struct codec *c, const void *data, size_t size, struct bytes *json, char *error,
-                 size_t error_size)
+int codec_decode(struct codec *c, const void *data, size_t size, struct bytes *json, struct error *error)
 {
     const struct entry *e = cache_get(c, schema_prefix_id(data, size));
-    if (e->status != 0) {
-        snprintf(error, error_size, "schema id %" PRId32 ": %s", e->compiled.id, e->error);
-        return e->status;
-    }
+    if (e->error.code != 0)
+        return error_set(error, e->error.code, "schema id %" PRId32 ": %s", e->compiled.id,
+                         error_describe(&e->error));
+
     struct schema_work work = {.steps_left = STEPS};
     bytes_clear(json);
     if (e->compiled.format->to_json(e->compiled.schema, (const char *)data + SCHEMA_PREFIX_SIZE,
                                     size - SCHEMA_PREFIX_SIZE, json, &work) != 0)
-        return reject(&e->compiled, &work.problem, error, error_size);
+        return reject(&e->compiled, &work.problem, error);
     return 0;
 }
 
@@ -239,7 +242,7 @@ static int32_t cut_version(char *name)
 }
 
 /* Finds a wrong message type, which would otherwise make every message look invalid. */
-static int check_type(struct encoder *e, char *error, size_t error_size)
+static int check_type(struct encoder *e, struct error *error)
 {
     /* Without steps, the conversion looks up the type and then ends with ERR_TOO_LARGE. */
     struct schema_work work = {
@@ -249,24 +252,24 @@ static int check_type(struct encoder *e, char *error, size_t error_size)
                   FLOTILLA_ERR_TOO_LARGE
             : e->type == NULL)
         return 0;
-    snprintf(error, error_size, "%s: %s", e->compiled.label, error_describe(&work.problem.error));
-    return FLOTILLA_ERR_INVALID_ARGUMENT;
+    return error_set(error, FLOTILLA_ERR_INVALID_ARGUMENT, "%s: %s", e->compiled.label,
+                     error_describe(&work.problem.error));
 }
 
-int encoder_create(struct encoder **out, struct codec *c, const char *name, const char *type, char *error,
-                   size_t error_size)
+int encoder_create(struct encoder **out, struct codec *c, const char *name, const char *type,
+                   struct error *error)
 {
     struct encoder *e = memory_checked(calloc(1, sizeof(*e)));
     e->type = type != NULL ? memory_checked(strdup(type)) : NULL;
     char *subject = memory_checked(strdup(name));
     int32_t number = cut_version(subject);
     const struct flotilla_schema_version *version;
-    int status =
-        flotilla_schema_read(c->client, subject, number, 0, c->timeout_ms, &version, error, error_size);
+    int status = library_result(error, flotilla_schema_read(c->client, subject, number, 0, c->timeout_ms,
+                                                            &version, LIBRARY_ERROR(error)));
     if (status == 0)
-        status = compile(c, version, &e->compiled, error, error_size);
+        status = compile(c, version, &e->compiled, error);
     if (status == 0)
-        status = check_type(e, error, error_size);
+        status = check_type(e, error);
     flotilla_result_free(version);
     free(subject);
     *out = status == 0 ? e : NULL;
@@ -285,7 +288,7 @@ void encoder_destroy(struct encoder *e)
     free(e);
 }
 
-int encoder_encode(struct encoder *e, const void **data, size_t *size, char *error, size_t error_size)
+int encoder_encode(struct encoder *e, const void **data, size_t *size, struct error *error)
 {
     if (e == NULL || *data == NULL)
         return 0;
@@ -293,7 +296,7 @@ int encoder_encode(struct encoder *e, const void **data, size_t *size, char *err
     bytes_clear(&e->output);
     schema_prefix_append(&e->output, e->compiled.id);
     if (e->compiled.format->from_json(e->compiled.schema, e->type, *data, *size, &e->output, &work) != 0)
-        return reject(&e->compiled, &work.problem, error, error_size);
+        return reject(&e->compiled, &work.problem, error);
     *data = e->output.data;
     *size = e->output.size;
     return 0;

@@ -9,8 +9,9 @@
 
 #include "flotilla_schemas.h"
 #include "proto/contract.h"
+#include "proto/error.h"
 
-enum { CODEC_ERR_CONTENT = FLOTILLA_ERR_CONTRACT_VIOLATED, CODEC_ERROR_SIZE = 400 };
+enum { CODEC_ERR_CONTENT = FLOTILLA_ERR_CONTRACT_VIOLATED };
 
 struct encoder;
 
@@ -20,16 +21,15 @@ struct codec *codec_create(struct flotilla_client *client, int timeout_ms, int r
 void codec_destroy(struct codec *codec); /* Accepts NULL. */
 
 /* Replaces the content of `json`. The data must have a prefix. An id that does not exist is bad content. */
-int codec_decode(struct codec *codec, const void *data, size_t size, struct bytes *json, char *error,
-                 size_t error_size);
+int codec_decode(struct codec *codec, const void *data, size_t size, struct bytes *json, struct error *error);
 
 /* Reads the schema SUBJECT or SUBJECT:VERSION. `type` names a Protobuf message; NULL selects the first one.
  * The encoder keeps this version, and needs neither the codec nor the registry afterwards. */
-int encoder_create(struct encoder **out, struct codec *codec, const char *name, const char *type, char *error,
-                   size_t error_size);
+int encoder_create(struct encoder **out, struct codec *codec, const char *name, const char *type,
+                   struct error *error);
 void encoder_destroy(struct encoder *encoder); /* Accepts NULL. */
 /* Replaces `*data` and `*size`, which are JSON, with the encoded form, which is valid until the next call.
  * Changes nothing if `encoder` or `*data` is NULL. The only error is CODEC_ERR_CONTENT. */
-int encoder_encode(struct encoder *encoder, const void **data, size_t *size, char *error, size_t error_size);
+int encoder_encode(struct encoder *encoder, const void **data, size_t *size, struct error *error);
 
 #endif

@@ -43,11 +43,11 @@ static void warn(struct decoding *d, const struct place *place, const char *fiel
 static void decode(struct decoding *d, const struct place *place, const char *field, struct bytes *json,
                    const void **data, size_t *size)
 {
-    char error[CODEC_ERROR_SIZE];
+    struct error error;
     if (d->codec == NULL || schema_prefix_id(*data, *size) == 0)
         return;
-    if (codec_decode(d->codec, *data, *size, json, error, sizeof(error)) != 0) {
-        warn(d, place, field, error);
+    if (codec_decode(d->codec, *data, *size, json, &error) != 0) {
+        warn(d, place, field, error.message);
         return;
     }
     *data = json->data;

@@ -11,15 +11,14 @@ bool encoding_check(const struct encoding *e, const struct cli_command *command)
     return false;
 }
 
-int encoding_open(struct encoding *e, struct flotilla_client *client, int timeout_ms, char *error,
-                  size_t error_size)
+int encoding_open(struct encoding *e, struct flotilla_client *client, int timeout_ms, struct error *error)
 {
     struct codec *codec = codec_create(client, timeout_ms, 0);
     int status = 0;
     if (e->value.schema != NULL)
-        status = encoder_create(&e->value.encoder, codec, e->value.schema, e->value.type, error, error_size);
+        status = encoder_create(&e->value.encoder, codec, e->value.schema, e->value.type, error);
     if (status == 0 && e->key.schema != NULL)
-        status = encoder_create(&e->key.encoder, codec, e->key.schema, e->key.type, error, error_size);
+        status = encoder_create(&e->key.encoder, codec, e->key.schema, e->key.type, error);
     codec_destroy(codec);
     return status;
 }

@@ -4,6 +4,7 @@
 
 #include "client/cli/base/cli.h"
 #include "client/cli/schemas/codec.h"
+#include "proto/error.h"
 
 struct field_encoding {
     const char *schema, *type; /* The options, or NULL. */
@@ -27,8 +28,7 @@ struct encoding { /* Starts zeroed. */
 /* Returns false after printing an error if the options contradict each other. */
 bool encoding_check(const struct encoding *e, const struct cli_command *command);
 /* Creates the encoders. Returns 0 or a library error. The caller calls encoding_close in either case. */
-int encoding_open(struct encoding *e, struct flotilla_client *client, int timeout_ms, char *error,
-                  size_t error_size);
+int encoding_open(struct encoding *e, struct flotilla_client *client, int timeout_ms, struct error *error);
 void encoding_close(struct encoding *e);
 
 #endif

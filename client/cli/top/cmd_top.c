@@ -59,9 +59,8 @@ static void sleep_until(uint64_t due_ns)
 static int first_failure(struct top *t, const struct top_snapshot *s)
 {
     for (size_t i = 0; i < TOP_SECTIONS; i++) {
-        if (s->failures[i].status != 0) {
-            snprintf(CLI_ERROR(t->session), "%s", s->failures[i].message);
-            return s->failures[i].status;
+        if (s->failures[i].code != 0) {
+            return error_copy(&t->session.error, &s->failures[i]);
         }
     }
     return 0;
@@ -73,7 +72,7 @@ static int watch(struct top *t)
     struct cli_session *s = &t->session;
     struct top_snapshot last = {0}, now;
     int timeout_ms = session_timeout(s);
-    int rc = topic_usage_fetch(&last.usage, s->client, false, NULL, timeout_ms, CLI_ERROR(*s));
+    int rc = topic_usage_fetch(&last.usage, s->client, false, NULL, timeout_ms, &s->error);
     if (rc != 0) {
         return rc;
     }

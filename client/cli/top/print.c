@@ -150,7 +150,7 @@ static void share_lines(const struct top_snapshot *s, size_t lines, size_t share
     size_t used = 0, before;
     for (size_t i = 0; i < TOP_SECTIONS; i++) {
         shares[i] = 0;
-        used += s->counts[i] > 0 || s->failures[i].status != 0 ? SECTION_OVERHEAD_LINES : 0;
+        used += s->counts[i] > 0 || s->failures[i].code != 0 ? SECTION_OVERHEAD_LINES : 0;
     }
     do {
         before = used;
@@ -168,7 +168,7 @@ static void print_section(const struct top_snapshot *s, size_t index, size_t lin
 {
     const struct section *section = &sections[index];
     size_t count = s->counts[index];
-    if (s->failures[index].status != 0) {
+    if (s->failures[index].code != 0) {
         putchar('\n');
         cli_line(stdout, "%s: %s", section->name, s->failures[index].message);
     }
@@ -207,12 +207,12 @@ void top_print_json(const struct top_snapshot *s)
         json_pack("{s:I, s:O?, s:O?}", "time_ms", (json_int_t)s->time_ms, "controller",
                   cli_member(s->cluster, "controller"), "healthy", cli_member(s->cluster, "healthy"));
     for (size_t i = 0; i < TOP_SECTIONS; i++) {
-        json_t *rows = s->failures[i].status == 0 ? json_array() : json_null();
+        json_t *rows = s->failures[i].code == 0 ? json_array() : json_null();
         for (size_t k = 0; k < s->counts[i]; k++) {
             json_array_append_new(rows, sections[i].json(s, k));
         }
         json_object_set_new(root, sections[i].name, rows);
-        if (s->failures[i].status != 0) {
+        if (s->failures[i].code != 0) {
             json_object_set_new(errors, sections[i].name, cli_json_text(s->failures[i].message));
         }
     }

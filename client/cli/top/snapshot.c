@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ERROR_OF(failure) (failure)->message, sizeof((failure)->message)
-
 static void *rows_create(size_t count, size_t size)
 {
     void *rows = memory_zalloc((count + 1) * size);
@@ -50,8 +48,8 @@ static int compare_queues(const void *a, const void *b)
 static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
                          const struct topic_usage *before, int timeout_ms)
 {
-    struct top_failure *f = &s->failures[TOP_TOPICS];
-    f->status = topic_usage_fetch(&s->usage, client, false, before, timeout_ms, ERROR_OF(f));
+    struct error *f = &s->failures[TOP_TOPICS];
+    (void)topic_usage_fetch(&s->usage, client, false, before, timeout_ms, f);
     const json_t *items = cli_member(s->usage.list, "items");
     s->counts[TOP_TOPICS] = json_array_size(items);
     s->topics = rows_create(s->counts[TOP_TOPICS], sizeof(*s->topics));
@@ -63,8 +61,8 @@ static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
 
 static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
 {
-    struct top_failure *f = &s->failures[TOP_GROUPS];
-    f->status = group_list_fetch(client, true, timeout_ms, &s->group_list, ERROR_OF(f));
+    struct error *f = &s->failures[TOP_GROUPS];
+    (void)group_list_fetch(client, true, timeout_ms, &s->group_list, f);
     const json_t *items = cli_member(s->group_list, "items");
     s->counts[TOP_GROUPS] = json_array_size(items);
     s->groups = rows_create(json_array_size(items), sizeof(*s->groups));
@@ -77,9 +75,9 @@ static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client,
 static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
                          int timeout_ms)
 {
-    struct top_failure *f = &s->failures[TOP_QUEUES];
-    f->status = cli_client_call(client, "listQueues", json_pack("{ss* sb}", "vhost", vhost, "figures", true),
-                                true, timeout_ms, &s->queue_list, ERROR_OF(f));
+    struct error *f = &s->failures[TOP_QUEUES];
+    (void)cli_client_call(client, "listQueues", json_pack("{ss* sb}", "vhost", vhost, "figures", true), true,
+                          timeout_ms, &s->queue_list, f);
     const json_t *items = cli_member(s->queue_list, "items");
     s->queues = rows_create(json_array_size(items), sizeof(*s->queues));
     for (size_t i = 0; i < json_array_size(items); i++) {
@@ -90,8 +88,8 @@ static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client,
 
 static void fetch_nodes(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
 {
-    struct top_failure *f = &s->failures[TOP_NODES];
-    f->status = cli_cluster_status(client, timeout_ms, &s->cluster, ERROR_OF(f));
+    struct error *f = &s->failures[TOP_NODES];
+    (void)cli_cluster_status(client, timeout_ms, &s->cluster, f);
     s->counts[TOP_NODES] = json_array_size(cli_member(s->cluster, "nodes"));
 }
 

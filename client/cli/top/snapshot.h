@@ -8,19 +8,14 @@
 
 enum top_section { TOP_NODES, TOP_TOPICS, TOP_GROUPS, TOP_QUEUES, TOP_SECTIONS };
 
-struct top_failure {
-    int status; /* 0, or the library error for which the section is empty. */
-    char message[512];
-};
-
 struct top_snapshot {
     int64_t time_ms;
-    struct top_failure failures[TOP_SECTIONS];
-    size_t counts[TOP_SECTIONS]; /* The number of rows in each section. */
-    json_t *cluster;             /* The result of cli_cluster_status; NULL after a failure. */
-    json_t **topics;             /* The highest rate first, without internal topics. */
-    json_t **groups;             /* The highest lag first. */
-    json_t **queues;             /* The deepest first. */
+    struct error failures[TOP_SECTIONS]; /* A code other than 0 explains why the section is empty. */
+    size_t counts[TOP_SECTIONS];         /* The number of rows in each section. */
+    json_t *cluster;                     /* The result of cli_cluster_status; NULL after a failure. */
+    json_t **topics;                     /* The highest rate first, without internal topics. */
+    json_t **groups;                     /* The highest lag first. */
+    json_t **queues;                     /* The deepest first. */
 
     /* The results that the rows point into. Each may be NULL. */
     struct topic_usage usage;

@@ -58,8 +58,8 @@ struct consume {
     int64_t printed;
     uint64_t committed_ns;
     atomic_bool is_committing; /* An asynchronous commit is pending. */
-    int output_errno; /* The error that occurred on stdout, or 0. */
-    bool joins;       /* Whether the consumer joins the group as a member. */
+    int output_errno;          /* The error that occurred on stdout, or 0. */
+    bool joins;                /* Whether the consumer joins the group as a member. */
     bool is_leaving;
     struct paced_output output; /* Used only with a group. */
     struct assignment assignment;
@@ -488,18 +488,19 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     }
 }
 
-static int subscribe(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+static int subscribe(struct consume *c, struct flotilla_consumer *consumer, struct error *error)
 {
     int rc = 0;
     if (c->joins) {
         struct flotilla_subscription subscription =
             FLOTILLA_SUBSCRIPTION(.topics = (const char *const *)c->topics, .topic_count = c->topic_count,
                                   .pattern = c->pattern, .rebalance_cb = on_rebalance, .data = c);
-        return flotilla_consumer_join(consumer, &subscription, error, error_size);
+        return library_result(error, flotilla_consumer_join(consumer, &subscription, LIBRARY_ERROR(error)));
     }
     for (size_t i = 0; rc == 0 && i < c->topic_count; i++) {
-        rc = flotilla_consumer_subscribe(consumer, c->topics[i], (int32_t)c->partition, c->start,
-                                         c->start_value, error, error_size);
+        rc = library_result(error,
+                            flotilla_consumer_subscribe(consumer, c->topics[i], (int32_t)c->partition,
+                                                        c->start, c->start_value, LIBRARY_ERROR(error)));
     }
     return rc;
 }
@@ -538,7 +539,7 @@ static void mention_ignored_from(const struct consume *c)
 
 static int print_last(struct consume *c, const struct flotilla_options *options)
 {
-    char error[ERROR_SIZE] = "";
+    struct error error = {0};
     const struct last_records_query query = {.client = c->client,
                                              .options = options,
                                              .topics = c->topics,
@@ -549,13 +550,13 @@ static int print_last(struct consume *c, const struct flotilla_options *options)
                                              .is_selected = is_selected,
                                              .print = print_record,
                                              .data = c};
-    int rc = last_records_print(&query, error, sizeof(error));
-    return rc == 0 ? CLI_OK : cli_failed(c->command, c->target, rc, error);
+    int rc = last_records_print(&query, &error);
+    return rc == 0 ? CLI_OK : cli_failed(c->command, c->target, rc, error.message);
 }
 
 static int consume(struct consume *c, struct flotilla_options *options)
 {
-    char error[ERROR_SIZE] = "";
+    struct error error = {0};
     struct flotilla_consumer *consumer = NULL;
     int status = CLI_OK;
     c->client = cli_connect(c->command, c->target, options);
@@ -577,14 +578,14 @@ static int consume(struct consume *c, struct flotilla_options *options)
                             ? "the output to be read, and for the coordinator to commit the offsets"
                             : "the output to be read",
                         INTERRUPT_RESTARTS_IO);
-        int rc = flotilla_consumer_create(&consumer, c->client, options, error, sizeof(error));
+        int rc = flotilla_consumer_create(&consumer, c->client, options, LIBRARY_ERROR(&error));
         if (rc == 0) {
-            rc = subscribe(c, consumer, error, sizeof(error));
+            rc = subscribe(c, consumer, &error);
         }
         if (rc == 0 && c->start == FLOTILLA_START_END) {
             cli_hint("waiting for new records; use --from beginning to read existing ones");
         }
-        status = rc == 0 ? read_all(c, consumer) : cli_failed(c->command, c->target, rc, error);
+        status = rc == 0 ? read_all(c, consumer) : cli_failed(c->command, c->target, rc, error.message);
         c->is_leaving = true;
         flotilla_consumer_destroy(consumer);
         while (c->output_errno == 0 && !continue_output(c, POLL_MS)) {

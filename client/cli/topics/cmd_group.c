@@ -50,8 +50,8 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
     json_t *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (status == CLI_OK) {
-        status = cli_end(
-            self, &s, group_list_fetch(s.client, !no_counts, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
+        status = cli_end(self, &s,
+                         group_list_fetch(s.client, !no_counts, (int)s.target.timeout_ms, &list, &s.error));
     }
     if (status != CLI_OK) {
         return status;
@@ -256,10 +256,10 @@ static int move_offsets(const struct cli_command *self, struct cli_session *s, c
     json_t *result;
     int rc = cli_call(s, r->to != NULL ? "resetGroup" : "shiftGroup", reset_arguments(r, group), &result);
     if (rc == FLOTILLA_ERR_GROUP_NOT_EMPTY) {
-        snprintf(CLI_ERROR(*s),
-                 "group %s has members, which would overwrite the new offsets; stop them first "
-                 "(`flotilla group members %s`)",
-                 group, group);
+        (void)error_set(&s->error, rc,
+                        "group %s has members, which would overwrite the new offsets; stop them first "
+                        "(`flotilla group members %s`)",
+                        group, group);
     }
     int status = cli_end(self, s, rc);
     if (status != CLI_OK) {

@@ -40,14 +40,13 @@ struct produce {
     bool print_offsets;
     bool json;
     uint64_t lines;
-    char send_error[ERROR_SIZE];
+    struct error send_error;
     uint64_t sent;
     uint64_t delivered;
     uint64_t failed;
     uint64_t started_ns;
     uint64_t progress_ns;
-    int first_status;
-    char first_error[ERROR_SIZE];
+    struct error first_failure;
 };
 
 static void print_offset(const struct produce *p, const struct flotilla_delivery *d)
@@ -85,10 +84,9 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
         print_violation(p, d);
     }
     /* The summary prefers an error that has not been printed. */
-    if (p->failed++ == 0 || p->first_status == FLOTILLA_ERR_CONTRACT_VIOLATED) {
-        p->first_status = d->status;
-        snprintf(p->first_error, sizeof(p->first_error), "%s",
-                 d->message[0] != 0 && !is_violation ? d->message : flotilla_error_text(d->status));
+    if (p->failed++ == 0 || p->first_failure.code == FLOTILLA_ERR_CONTRACT_VIOLATED) {
+        (void)error_set(&p->first_failure, d->status, "%s",
+                        d->message[0] != 0 && !is_violation ? d->message : flotilla_error_text(d->status));
     }
 }
 
@@ -145,12 +143,12 @@ static void limit_rate(struct produce *p, struct flotilla_producer *producer)
 static bool encode(struct produce *p, struct encoder *encoder, const char *field, const void **data,
                    size_t *size)
 {
-    char error[CODEC_ERROR_SIZE];
-    if (encoder_encode(encoder, data, size, error, sizeof(error)) == 0) {
+    struct error error;
+    if (encoder_encode(encoder, data, size, &error) == 0) {
         return true;
     }
-    snprintf(p->send_error, sizeof(p->send_error), "%s %" PRIu64 " has an invalid %s: %s",
-             p->value_count > 0 ? "record" : "line", p->lines, field, error);
+    (void)error_set(&p->send_error, FLOTILLA_ERR_INVALID_ARGUMENT, "%s %" PRIu64 " has an invalid %s: %s",
+                    p->value_count > 0 ? "record" : "line", p->lines, field, error.message);
     return false;
 }
 
@@ -166,8 +164,7 @@ static int send_record(struct produce *p, struct flotilla_producer *producer, st
                             .key = r->key, .key_size = r->key_size, .value = r->value,
                             .value_size = r->value_size, .headers = r->headers,
                             .header_count = r->header_count, .opaque = (void *)(uintptr_t)p->lines);
-    int status =
-        flotilla_produce(producer, p->topic, r->partition, &outgoing, p->send_error, sizeof(p->send_error));
+    int status = flotilla_produce(producer, p->topic, r->partition, &outgoing, LIBRARY_ERROR(&p->send_error));
     if (status == 0) {
         p->sent++;
     }
@@ -211,13 +208,13 @@ static int send_json(struct produce *p, struct flotilla_producer *producer, cons
         }
         status = send_record(p, producer, &json.record);
     } else if (json_object_get(json.root, "omitted_headers") != NULL) {
-        snprintf(p->send_error, sizeof(p->send_error),
-                 "line %" PRIu64
-                 " lacks some of its headers; remove omitted_headers from it to accept the loss",
-                 p->lines);
+        (void)error_set(&p->send_error, FLOTILLA_ERR_INVALID_ARGUMENT,
+                        "line %" PRIu64
+                        " lacks some of its headers; remove omitted_headers from it to accept the loss",
+                        p->lines);
     } else {
-        snprintf(
-            p->send_error, sizeof(p->send_error),
+        (void)error_set(
+            &p->send_error, FLOTILLA_ERR_INVALID_ARGUMENT,
             "line %" PRIu64
             " is not a record; expected {\"value\": \"text\"} or the output of `flotilla consume --json`",
             p->lines);
@@ -261,7 +258,8 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
     }
     /* Reading fails if, for example, the input is a directory or the disk has failed. */
     if (status == 0 && interrupt_count() == 0 && ferror(in)) {
-        snprintf(p->send_error, sizeof(p->send_error), "cannot read the input: %s", strerror(errno));
+        (void)error_set(&p->send_error, FLOTILLA_ERR_INVALID_ARGUMENT, "cannot read the input: %s",
+                        strerror(errno));
         status = FLOTILLA_ERR_INVALID_ARGUMENT;
     }
     free(line);
@@ -290,17 +288,14 @@ static void print_json(const struct produce *p)
 static int report(struct produce *p, const struct cli_target *target, struct flotilla_producer *producer,
                   int status)
 {
-    char error[ERROR_SIZE] = "";
-    if (p->send_error[0] != 0) {
-        snprintf(error, sizeof(error), "%s", p->send_error);
-    }
     int flushed = wait_for_all(p, producer);
     show_progress(p, true);
     if (target->json) {
         print_json(p);
     }
+
     if (status != 0) {
-        return cli_failed(p->command, target, status, error);
+        return cli_failed(p->command, target, status, p->send_error.message);
     }
     if (interrupt_count() > 0) {
         cli_error(p->command, "interrupted: %" PRIu64 " records sent, %" PRIu64 " acknowledged", p->sent,
@@ -308,10 +303,12 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
         return CLI_INTERRUPTED;
     }
     if (p->failed > 0 || flushed != 0) {
-        snprintf(error, sizeof(error), "%" PRIu64 " of %" PRIu64 " records were not acknowledged: %.440s",
-                 p->sent - p->delivered, p->sent,
-                 p->first_error[0] != 0 ? p->first_error : flotilla_error_text(flushed));
-        cli_error_with_advice(p->command, target, p->first_status, error);
+        struct error *error = &p->first_failure;
+        if (error->code == 0)
+            (void)error_set(error, flushed, "%s", flotilla_error_text(flushed));
+        error_wrap(error, "%" PRIu64 " of %" PRIu64 " records were not acknowledged", p->sent - p->delivered,
+                   p->sent);
+        cli_error_with_advice(p->command, target, error->code, error->message);
         return CLI_FAILED;
     }
     return CLI_OK;
@@ -353,18 +350,18 @@ static int commit(struct produce *p, const struct cli_target *target, struct flo
 static int produce_from(struct produce *p, const struct cli_target *target, struct flotilla_client *client,
                         const struct flotilla_options *options, FILE *in)
 {
-    char error[ERROR_SIZE] = "";
+    struct error error = {0};
     struct flotilla_producer *producer = NULL;
-    int status = encoding_open(&p->encoding, client, (int)target->timeout_ms, error, sizeof(error));
+    int status = encoding_open(&p->encoding, client, (int)target->timeout_ms, &error);
     if (status == 0) {
-        status = flotilla_producer_create(&producer, client, options, on_delivery, p, error, sizeof(error));
+        status = flotilla_producer_create(&producer, client, options, on_delivery, p, LIBRARY_ERROR(&error));
     }
     if (status == 0 && p->transactional_id != NULL) {
-        status = flotilla_transaction_begin(producer, NULL, (int)target->timeout_ms, error, sizeof(error));
+        status = flotilla_transaction_begin(producer, NULL, (int)target->timeout_ms, LIBRARY_ERROR(&error));
     }
     if (status != 0) {
         flotilla_producer_destroy(producer);
-        return cli_failed(p->command, target, status, error);
+        return cli_failed(p->command, target, status, error.message);
     }
     if (p->value_count == 0 && cli_is_terminal(in)) {
         cli_hint("enter one record per line; press Ctrl-D to finish");

@@ -163,11 +163,11 @@ static int create(const struct cli_command *self, int argc, char **argv)
 static int sample(struct cli_session *s, bool all, int64_t sample_ms, struct topic_usage *usage)
 {
     struct topic_usage before;
-    int rc = topic_usage_fetch(&before, s->client, all, NULL, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    int rc = topic_usage_fetch(&before, s->client, all, NULL, (int)s->target.timeout_ms, &s->error);
     int64_t elapsed_ms = (int64_t)((cli_now_ns() - before.measured_ns) / 1000000);
     if (rc == 0) {
         cli_sleep_ms(elapsed_ms < sample_ms ? sample_ms - elapsed_ms : 0);
-        rc = topic_usage_fetch(usage, s->client, all, &before, (int)s->target.timeout_ms, CLI_ERROR(*s));
+        rc = topic_usage_fetch(usage, s->client, all, &before, (int)s->target.timeout_ms, &s->error);
     }
     json_decref(before.list);
     return rc;

@@ -78,7 +78,7 @@ static int confirm_and_apply(const struct cli_command *self, struct trim *t, jso
         int rc = flotilla_topic_trim(s->client, s->rest[0], (int32_t)cli_member_integer(row, "partition"),
                                      cli_member_integer(row, "after"), (int)s->target.timeout_ms, NULL,
                                      CLI_ERROR(*s));
-        status = rc != 0 ? cli_failed(self, &s->target, rc, s->error) : CLI_OK;
+        status = rc != 0 ? cli_failed(self, &s->target, rc, s->error.message) : CLI_OK;
     }
     json_object_set_new(plan, "dry_run", json_false());
     return status;
@@ -103,7 +103,7 @@ static int trim(const struct cli_command *self, struct trim *t)
     bool asks = !t->dry_run && deletion_asks(t->yes);
     int rc = call(t, t->dry_run || asks, &result);
     if (rc != 0) {
-        return cli_failed(self, &s->target, rc, s->error);
+        return cli_failed(self, &s->target, rc, s->error.message);
     }
     status = asks ? confirm_and_apply(self, t, result) : CLI_OK;
     if (status == CLI_OK) {

@@ -123,7 +123,7 @@ static json_t *list_unfinished(const struct cli_command *command, struct cli_ses
 {
     json_t *known;
     if (cli_call_all(s, "listTransactions", json_pack("{si}", "min_age_ms", 0), &known) != 0) {
-        cli_error(command, "cannot look up the transactional ids: %s", s->error);
+        cli_error(command, "cannot look up the transactional ids: %s", s->error.message);
     }
     return known;
 }
@@ -243,9 +243,9 @@ static int force_in_partition(struct cli_session *s, const struct forced_abort *
         return rc;
     }
     if (epoch < 0) {
-        snprintf(CLI_ERROR(*s), "producer %" PRId64 " has no open transaction in %s/%" PRId64, f->producer_id,
-                 f->topic, f->partition);
-        return FLOTILLA_ERR_INVALID_TRANSACTION_STATE;
+        return error_set(&s->error, FLOTILLA_ERR_INVALID_TRANSACTION_STATE,
+                         "producer %" PRId64 " has no open transaction in %s/%" PRId64, f->producer_id,
+                         f->topic, f->partition);
     }
     json_t *arguments =
         json_pack("{sI sI}", "producer_id", (json_int_t)f->producer_id, "producer_epoch", (json_int_t)epoch);

@@ -7,6 +7,6 @@
 /* Runs listGroups like cli_client_call. If a coordinator is missing, it waits, and then fails instead of
  * returning an incomplete list. */
 int group_list_fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list,
-                     char *error, size_t error_size);
+                     struct error *error);
 
 #endif

@@ -1,5 +1,6 @@
 /* Finds the newest records of several partitions; see last_records.h. */
 #include "client/cli/topics/last_records.h"
+#include "client/cli/base/library_error.h"
 #include "client/cli/util/operation.h"
 #include "proto/util/memory.h"
 
@@ -34,8 +35,7 @@ struct search {
     const struct last_records_query *query;
     struct candidate *candidates; /* Has space for twice the query's count. */
     size_t count;
-    char *error;
-    size_t error_size;
+    struct error *error;
 
     /* The current topic. */
     size_t topic;
@@ -150,19 +150,19 @@ static int read_ranges(struct search *s)
 {
     const struct last_records_query *q = s->query;
     struct flotilla_consumer *consumer = NULL;
-    int rc = flotilla_consumer_create(&consumer, q->client, q->options, s->error, s->error_size);
+    int rc = flotilla_consumer_create(&consumer, q->client, q->options, LIBRARY_ERROR(s->error));
     for (size_t i = 0; rc == 0 && i < s->range_count; i++) {
         if (s->ranges[i].is_reading) {
             rc = flotilla_consumer_subscribe(consumer, q->topics[s->topic], (int32_t)i, FLOTILLA_START_OFFSET,
-                                             s->ranges[i].from, s->error, s->error_size);
+                                             s->ranges[i].from, LIBRARY_ERROR(s->error));
         }
     }
     while (rc == 0 && s->reading > 0) {
         struct flotilla_batch *batch;
-        rc = flotilla_consumer_poll(consumer, q->timeout_ms, &batch, s->error, s->error_size);
+        rc = flotilla_consumer_poll(consumer, q->timeout_ms, &batch, LIBRARY_ERROR(s->error));
         if (rc == FLOTILLA_ERR_TIMED_OUT) {
-            snprintf(s->error, s->error_size, "no records of %s arrived for %d ms (--timeout)",
-                     q->topics[s->topic], q->timeout_ms);
+            (void)error_set(s->error, rc, "no records of %s arrived for %d ms (--timeout)",
+                            q->topics[s->topic], q->timeout_ms);
         } else if (rc == 0) {
             take_batch(s, consumer, batch);
             flotilla_batch_release(batch);
@@ -181,7 +181,7 @@ static int range_init(struct search *s, struct range *r, const struct flotilla_p
     if (r->end < 0) { /* The leader has not responded, so this call waits for one. */
         r->log_start_offset = 0;
         rc = flotilla_offset_list(q->client, q->topics[s->topic], (int32_t)p->index, FLOTILLA_OFFSET_END,
-                                  q->timeout_ms, &r->end, s->error, s->error_size);
+                                  q->timeout_ms, &r->end, LIBRARY_ERROR(s->error));
     }
     r->from = r->end;
     return rc;
@@ -207,8 +207,8 @@ static int search_topic(struct search *s)
 {
     const struct last_records_query *q = s->query;
     const struct flotilla_topic_info *topic = NULL;
-    int rc = flotilla_topic_describe(q->client, q->topics[s->topic], q->timeout_ms, &topic, s->error,
-                                     s->error_size);
+    int rc = flotilla_topic_describe(q->client, q->topics[s->topic], q->timeout_ms, &topic,
+                                     LIBRARY_ERROR(s->error));
     if (rc != 0) {
         return rc;
     }
@@ -231,9 +231,9 @@ static int search_topic(struct search *s)
     return rc;
 }
 
-int last_records_print(const struct last_records_query *query, char *error, size_t error_size)
+int last_records_print(const struct last_records_query *query, struct error *error)
 {
-    struct search s = {.query = query, .error = error, .error_size = error_size};
+    struct search s = {.query = query, .error = error};
     int rc = 0;
     s.candidates = memory_zalloc(2 * query->count * sizeof(*s.candidates));
     for (; rc == 0 && s.topic < query->topic_count; s.topic++) {
@@ -247,5 +247,5 @@ int last_records_print(const struct last_records_query *query, char *error, size
         free(s.candidates[i].text);
     }
     free(s.candidates);
-    return rc;
+    return library_result(error, rc);
 }

@@ -8,6 +8,7 @@
 
 #include "client/cli/base/cli.h"
 #include "flotilla.h"
+#include "proto/error.h"
 
 struct last_records_query {
     struct flotilla_client *client;
@@ -25,6 +26,6 @@ struct last_records_query {
 /* Prints the records to stdout, oldest first. The records of one partition stay in the order of their
  * offsets, and timestamps decide between partitions. Returns 0, or a library error without printing any
  * record. */
-int last_records_print(const struct last_records_query *query, char *error, size_t error_size);
+int last_records_print(const struct last_records_query *query, struct error *error);
 
 #endif

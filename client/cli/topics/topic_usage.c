@@ -20,11 +20,11 @@ static void add_rates(const struct topic_usage *now, const struct topic_usage *b
 }
 
 int topic_usage_fetch(struct topic_usage *usage, struct flotilla_client *client, bool all,
-                      const struct topic_usage *before, int timeout_ms, char *error, size_t error_size)
+                      const struct topic_usage *before, int timeout_ms, struct error *error)
 {
     int rc =
         cli_client_call(client, "listTopics", json_pack("{sb sb}", "hide_internal", !all, "figures", true),
-                        true, timeout_ms, &usage->list, error, error_size);
+                        true, timeout_ms, &usage->list, error);
     usage->measured_ns = cli_now_ns();
     if (before != NULL) {
         add_rates(usage, before);

@@ -15,7 +15,7 @@ struct topic_usage {
 /* Fills `usage`, with internal topics if `all` is true. A topic whose end offsets are also known in `before`,
  * which may be NULL, gains the member "records_per_s". Returns 0 or a library error. */
 int topic_usage_fetch(struct topic_usage *usage, struct flotilla_client *client, bool all,
-                      const struct topic_usage *before, int timeout_ms, char *error, size_t error_size);
+                      const struct topic_usage *before, int timeout_ms, struct error *error);
 
 void topic_usage_rate_cell(struct cli_table *table, const json_t *topic);
 #define TOPIC_USAGE_COLUMNS                                                                                  \

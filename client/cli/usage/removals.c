@@ -41,7 +41,7 @@ static bool warn(struct cli_session *s, json_t *changes)
         cli_line(stderr, "This may remove an unknown number of messages in %" PRId64 " further queue%s.",
                  further, further == 1 ? "" : "s");
     if (is_unknown)
-        cli_line(stderr, "It is unknown whether this removes messages: %s", s->error);
+        cli_line(stderr, "It is unknown whether this removes messages: %s", s->error.message);
     json_decref(result);
     return count > 0 || further > 0 || is_unknown;
 }

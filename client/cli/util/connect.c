@@ -98,9 +98,9 @@ bool cli_resolve(const struct cli_command *command, struct cli_target *target)
     if (!cli_target_flags(command, target, profile)) {
         return false;
     }
-    char error[ERROR_SIZE];
-    if (!client_context_resolve(profile, target->context, error, sizeof(error))) {
-        cli_error(command, "%s", error);
+    struct error error;
+    if (!client_context_resolve(profile, target->context, &error)) {
+        cli_error(command, "%s", error.message);
         return false;
     }
     if ((profile->cert_file[0] == 0) != (profile->key_file[0] == 0)) {
@@ -388,7 +388,7 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
     wait_end();
     flotilla_client_destroy(s->client);
     s->client = NULL;
-    status = status != 0 ? cli_failed(command, &s->target, status, s->error) : CLI_OK;
+    status = status != 0 ? cli_failed(command, &s->target, status, s->error.message) : CLI_OK;
     explicit_bzero(s->target.profile.password, sizeof(s->target.profile.password));
     return status;
 }

@@ -4,6 +4,7 @@
 #define CLI_UTIL_CONNECT_H
 
 #include "client/cli/base/cli.h"
+#include "client/cli/base/library_error.h"
 #include "client/cli/util/prompt.h"
 #include "client/cli/util/wrong_address.h"
 #include "client/context/context.h"
@@ -84,14 +85,14 @@ struct cli_session {
     struct flotilla_client *client;
     char **rest; /* The positional arguments. */
     int rest_count;
-    char error[512];
+    struct error error; /* Explains the status of the last call. */
 };
 #define CLI_SESSION                                                                                          \
     {                                                                                                        \
         .target = CLI_TARGET_DEFAULT                                                                         \
     }
 /* Expands to the error buffer and its size, which are the last two arguments of library calls. */
-#define CLI_ERROR(s) (s).error, sizeof((s).error)
+#define CLI_ERROR(s) LIBRARY_ERROR(&(s).error)
 /* Parses the command line and creates the client. Returns a status. */
 int cli_begin(const struct cli_command *command, struct cli_session *s, const struct cli_option *options,
               size_t count, int argc, char **argv, int min_rest, int max_rest);

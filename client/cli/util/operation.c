@@ -102,17 +102,18 @@ void cli_print_table(const json_t *items, const struct cli_column *columns)
 /* ---- calls ---- */
 
 int cli_client_call(struct flotilla_client *client, const char *operation, json_t *arguments, bool is_paged,
-                    int timeout_ms, json_t **result, char *error, size_t error_size)
+                    int timeout_ms, json_t **result, struct error *error)
 {
     char *text = json_dumps(arguments, JSON_COMPACT);
     const char *response = NULL;
     int status = FLOTILLA_ERR_INVALID_ARGUMENT;
     json_decref(arguments);
     if (text == NULL)
-        snprintf(error, error_size, "names and values must be UTF-8");
+        (void)error_set(error, FLOTILLA_ERR_INVALID_ARGUMENT, "names and values must be UTF-8");
     else
-        status = (is_paged ? flotilla_call_all : flotilla_call)(client, operation, text, timeout_ms,
-                                                                &response, error, error_size);
+        status =
+            library_result(error, (is_paged ? flotilla_call_all : flotilla_call)(
+                                      client, operation, text, timeout_ms, &response, LIBRARY_ERROR(error)));
     if (result != NULL)
         *result = status == 0 ? json_loads(response, 0, NULL) : NULL;
     flotilla_result_free(response);
@@ -123,20 +124,20 @@ int cli_client_call(struct flotilla_client *client, const char *operation, json_
 int cli_call(struct cli_session *s, const char *operation, json_t *arguments, json_t **result)
 {
     return cli_client_call(s->client, operation, arguments, false, (int)s->target.timeout_ms, result,
-                           CLI_ERROR(*s));
+                           &s->error);
 }
 
 int cli_call_all(struct cli_session *s, const char *operation, json_t *arguments, json_t **result)
 {
     return cli_client_call(s->client, operation, arguments, true, (int)s->target.timeout_ms, result,
-                           CLI_ERROR(*s));
+                           &s->error);
 }
 
-int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, char *error,
-                       size_t error_size)
+int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, struct error *error)
 {
     const char *response;
-    int status = flotilla_cluster_status(client, timeout_ms, &response, error, error_size);
+    int status =
+        library_result(error, flotilla_cluster_status(client, timeout_ms, &response, LIBRARY_ERROR(error)));
     *result = status == 0 ? json_loads(response, 0, NULL) : NULL;
     flotilla_result_free(response);
     return status;

@@ -42,17 +42,16 @@ void cli_print_table(const json_t *items, const struct cli_column *columns);
 
 /* ---- calls ---- */
 
-/* These work like flotilla_call and flotilla_call_all, with the session's timeout and error buffer. They take
+/* These work like flotilla_call and flotilla_call_all, with the session's timeout and error. They take
  * over `arguments`; NULL, which json_pack returns for text that is not UTF-8, is an error. `result`, which
  * may be NULL, receives a new object, or NULL after an error. */
 int cli_call(struct cli_session *s, const char *operation, json_t *arguments, json_t **result);
 int cli_call_all(struct cli_session *s, const char *operation, json_t *arguments, json_t **result);
 /* Works like cli_call or, if `is_paged`, cli_call_all, for a caller without a session. */
 int cli_client_call(struct flotilla_client *client, const char *operation, json_t *arguments, bool is_paged,
-                    int timeout_ms, json_t **result, char *error, size_t error_size);
+                    int timeout_ms, json_t **result, struct error *error);
 /* Works likewise for flotilla_cluster_status. `result` must not be NULL. */
-int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, char *error,
-                       size_t error_size);
+int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, struct error *error);
 
 /* ---- commands that make one call ---- */
 

@@ -82,7 +82,7 @@ const char *cli_find_stuck(char out[CLI_OBSTACLE_SIZE], struct flotilla_client *
     json_t *report, *move;
     size_t i;
     out[0] = '\0';
-    cli_client_call(client, "getMoves", json_object(), false, STUCK_TIMEOUT_MS, &report, NULL, 0);
+    cli_client_call(client, "getMoves", json_object(), false, STUCK_TIMEOUT_MS, &report, NULL);
     json_array_foreach(cli_member(report, "moves"), i,
                        move) if (out[0] == '\0' && cli_member_text(move, "problem")[0] != '\0' &&
                                  matches(data, move)) cli_stuck_text(out, move);

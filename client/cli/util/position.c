@@ -1,6 +1,7 @@
 /* Parses offsets and times, and resolves them to offsets. */
 #include "client/cli/util/position.h"
 
+#include "client/cli/base/library_error.h"
 #include "proto/util/units.h"
 #include <ctype.h>
 #include <stdlib.h>
@@ -89,8 +90,8 @@ bool position_parse(const struct cli_command *command, const char *option, const
 }
 
 int position_resolve(struct flotilla_client *client, const char *topic, int32_t partition,
-                     enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset, char *error,
-                     size_t error_size)
+                     enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset,
+                     struct error *error)
 {
     int64_t time = start == FLOTILLA_START_BEGINNING ? FLOTILLA_OFFSET_BEGINNING
                    : start == FLOTILLA_START_TIME    ? value
@@ -99,10 +100,11 @@ int position_resolve(struct flotilla_client *client, const char *topic, int32_t 
     if (start == FLOTILLA_START_OFFSET) {
         return 0;
     }
-    int rc = flotilla_offset_list(client, topic, partition, time, timeout_ms, offset, error, error_size);
+    int rc = library_result(error, flotilla_offset_list(client, topic, partition, time, timeout_ms, offset,
+                                                        LIBRARY_ERROR(error)));
     if (rc == 0 && *offset < 0) { /* No record is that recent, so use the end of the partition. */
-        rc = flotilla_offset_list(client, topic, partition, FLOTILLA_OFFSET_END, timeout_ms, offset, error,
-                                  error_size);
+        rc = library_result(error, flotilla_offset_list(client, topic, partition, FLOTILLA_OFFSET_END,
+                                                        timeout_ms, offset, LIBRARY_ERROR(error)));
     }
     return rc;
 }

@@ -4,6 +4,7 @@
 
 #include "client/cli/base/cli.h"
 #include "flotilla.h"
+#include "proto/error.h"
 
 #define POSITION_TIME_HELP "a time (2026-03-01T10:00:00 in UTC, or 2026-03-01T11:00:00+01:00)"
 
@@ -16,7 +17,7 @@ bool position_parse(const struct cli_command *command, const char *option, const
                     enum flotilla_start *start, int64_t *value);
 /* Converts a parsed position to its current offset in one partition. Returns 0 or a library error. */
 int position_resolve(struct flotilla_client *client, const char *topic, int32_t partition,
-                     enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset, char *error,
-                     size_t error_size);
+                     enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset,
+                     struct error *error);
 
 #endif

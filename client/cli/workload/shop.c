@@ -2,6 +2,7 @@
 #include "client/cli/workload/shop.h"
 
 #include "client/cli/base/cli.h"
+#include "client/cli/base/library_error.h"
 #include "client/include/flotilla_queues.h"
 #include "proto/queue/message.h"
 #include <jansson.h>
@@ -10,7 +11,7 @@
 #include <time.h>
 
 #define EXCHANGE    "shop"
-#define ERROR_OF(s) (s)->error, sizeof((s)->error)
+#define ERROR_OF(s) LIBRARY_ERROR(&(s)->error)
 #define PICK(array) (array)[(size_t)random() % CLI_COUNT(array)]
 
 enum {
@@ -41,7 +42,7 @@ struct shop {
     struct flotilla_consumer *billing, *reporting;
     struct flotilla_receiver *receivers[CLI_COUNT(workers)];
     unsigned tick, next_order;
-    char error[512];
+    struct error error;
 };
 
 /* ---- setup. Each step returns false after an error. ---- */
@@ -119,7 +120,7 @@ static void shop_close(struct shop *s)
     free(s);
 }
 
-struct shop *shop_open(struct flotilla_client *client, char *error, size_t error_size)
+struct shop *shop_open(struct flotilla_client *client, struct error *error)
 {
     struct shop *s = calloc(1, sizeof(*s));
     struct flotilla_options *options = flotilla_options_create();
@@ -131,7 +132,7 @@ struct shop *shop_open(struct flotilla_client *client, char *error, size_t error
     flotilla_options_destroy(options);
     if (ok)
         return s;
-    snprintf(error, error_size, "%s", s->error);
+    (void)error_set(error, ERR_UNKNOWN, "%s", s->error.message);
     shop_close(s);
     return NULL;
 }

@@ -9,6 +9,7 @@
 #define CLI_WORKLOAD_SHOP_H
 
 #include "flotilla.h"
+#include "proto/error.h"
 
 enum { SHOP_TICK_MS = 100 };
 
@@ -16,7 +17,7 @@ struct shop;
 
 /* Creates the definitions that do not exist, and clients that live as long as the process. Returns NULL and a
  * message on failure. */
-struct shop *shop_open(struct flotilla_client *client, char *error, size_t error_size);
+struct shop *shop_open(struct flotilla_client *client, struct error *error);
 /* Does the work of one tick. It drops the messages that the cluster does not accept in time. */
 void shop_tick(struct shop *shop);
 

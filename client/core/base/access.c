@@ -93,10 +93,10 @@ static const struct core_endpoint *cluster_rejection(const struct core *core)
 int core_access_error(const struct core *core, const struct core_topic *topic,
                       const struct core_endpoint *target, const char **message)
 {
-    if (topic != NULL && core_error_is_denial(topic->missing_error) &&
+    if (topic != NULL && core_error_is_denial(topic->missing.code) &&
         core->now - topic->refreshed_ns < CORE_DENIAL_MS * CORE_MS) {
-        *message = topic->missing_message;
-        return topic->missing_error;
+        *message = topic->missing.message;
+        return topic->missing.code;
     }
     const struct core_endpoint *e =
         target != NULL && is_rejected_beyond_grace(target) ? target : cluster_rejection(core);

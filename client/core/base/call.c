@@ -20,8 +20,7 @@ struct core_call {
     uint64_t retry_ns;
     unsigned rotation;
     bool maybe_applied;
-    int status; /* The result of the last attempt. */
-    char message[CORE_MESSAGE_SIZE];
+    struct error error; /* The failure of the last attempt. */
 };
 
 /* Returns the endpoint of the attempt in flight, or else of the target node. Returns NULL if neither is
@@ -53,42 +52,36 @@ static void call_end(struct core *core, struct core_call *call, int status, cons
     free(call);
 }
 
-static void describe_silent_endpoint(const struct core_endpoint *e, char *out, size_t size)
+static int describe_silent_endpoint(const struct core_endpoint *e, struct error *error)
 {
     char node[24] = "the bootstrap node";
 
     if (e->node_id != 0)
         snprintf(node, sizeof(node), "node %u", host_of_node(e->node_id));
     if (e->state == ENDPOINT_READY)
-        snprintf(out, size,
-                 "%s (%s:%u) has not completed the request, and may be waiting for other nodes; check the "
-                 "cluster's health",
-                 node, e->host, e->port);
-    else
-        snprintf(out, size, "%s (%s:%u) does not respond%s%s", node, e->host, e->port,
-                 e->reason[0] != '\0' ? ": " : "", e->reason);
+        return error_set(error, ERR_TIMED_OUT,
+                         "%s (%s:%u) has not completed the request, and may be waiting for other nodes; "
+                         "check the cluster's health",
+                         node, e->host, e->port);
+    return error_set(error, ERR_TIMED_OUT, "%s (%s:%u) does not respond%s%s", node, e->host, e->port,
+                     e->reason[0] != '\0' ? ": " : "", e->reason);
 }
 
-/* Writes to `out` why a call received no response. Returns the matching error code. */
-static int call_describe_no_response(struct core *core, const struct core_call *call, char *out, size_t size)
+/* Describes why a call received no response. Returns the matching error code. */
+static int call_describe_no_response(struct core *core, const struct core_call *call, struct error *error)
 {
     const struct core_endpoint *target = call_target_endpoint(core, call);
-    char why[2 * CORE_MESSAGE_SIZE];
 
-    if (target != NULL) {
-        describe_silent_endpoint(target, out, size);
-        return ERR_TIMED_OUT;
-    }
-    if (call->leader_topic != NULL) {
-        core_describe_unreachable_leader(core, call->leader_topic, call->leader_partition, why, sizeof(why));
-        /* For a coordinator, name the partition of the internal topic, which the caller does not know. */
-        if (call->coordinators != NULL)
-            snprintf(out, size, "%s/%u: %s", call->leader_topic->name, call->leader_partition, why);
-        else
-            snprintf(out, size, "%s", why);
-        return ERR_LEADER_NOT_AVAILABLE;
-    }
-    return core_describe_unreachable(core, out, size);
+    if (target != NULL)
+        return describe_silent_endpoint(target, error);
+    if (call->leader_topic == NULL)
+        return core_describe_unreachable(core, error);
+
+    int rc = core_describe_unreachable_leader(core, call->leader_topic, call->leader_partition, error);
+    /* For a coordinator, name the partition of the internal topic, which the caller does not know. */
+    if (call->coordinators != NULL)
+        error_wrap(error, "%s/%u", call->leader_topic->name, call->leader_partition);
+    return rc;
 }
 
 /* Returns ERR_NOT_FOUND if the call targets a node that is not in the cluster metadata, otherwise 0. */
@@ -97,39 +90,33 @@ static int call_check_node(struct core *core, struct core_call *call)
     if (call->options.target != CORE_NODE || core->metadata.version == 0 ||
         core_node_endpoint(core, call->options.node_id) != NULL)
         return 0;
-    snprintf(call->message, sizeof(call->message), "the cluster has no node %u", call->options.node_id);
-    call->status = ERR_NOT_FOUND;
-    return ERR_NOT_FOUND;
+    return error_set(&call->error, ERR_NOT_FOUND, "the cluster has no node %u", call->options.node_id);
 }
 
 static void call_expire(struct core *core, struct core_call *call)
 {
-    char message[4 * CORE_MESSAGE_SIZE], no_response[3 * CORE_MESSAGE_SIZE];
     if (call->request.endpoint == NULL)
         call_check_node(core, call);
-    int status = call->status;
-    const char *reason = call->message;
 
-    if (reason[0] == '\0') {
-        status = call_describe_no_response(core, call, no_response, sizeof(no_response));
-        reason = no_response;
-    }
+    int status = call->error.code;
+    if (status == 0)
+        status = call_describe_no_response(core, call, &call->error);
     if (call->request.endpoint != NULL) {
         call->maybe_applied = true;
         status = ERR_TIMED_OUT;
     }
-    snprintf(message, sizeof(message), "gave up after %llu ms: %s",
-             (unsigned long long)((core->now - call->started_ns) / CORE_MS), reason);
-    call_end(core, call, status, message, NULL);
+
+    error_wrap(&call->error, "gave up after %llu ms",
+               (unsigned long long)((core->now - call->started_ns) / CORE_MS));
+    call_end(core, call, status, call->error.message, NULL);
 }
 
 static void call_set_error(struct core_call *call, int status, const char *where, const char *message)
 {
-    call->status = status;
     if (message != NULL && message[0] != '\0')
-        snprintf(call->message, sizeof(call->message), "%s", message);
+        (void)error_set(&call->error, status, "%s", message);
     else
-        snprintf(call->message, sizeof(call->message), "%s: %s", where, error_text(status));
+        (void)error_set(&call->error, status, "%s: %s", where, error_text(status));
 }
 
 static void call_retry(struct core *core, struct core_call *call, bool immediately)
@@ -164,13 +151,14 @@ static void call_on_response(struct core *core, struct core_request *request, in
         call_end(core, call, 0, "", frame);
         return;
     }
-    bool meets_outage = s->error == ERR_REMOTE_UNAVAILABLE && call->status != s->error;
+    bool meets_outage = s->error == ERR_REMOTE_UNAVAILABLE && call->error.code != s->error;
     call_set_error(call, s->error, frame_type_name(call->options.type), s->message);
     if (meets_outage)
-        core_log(core, FLOTILLA_LOG_WARNING, "msg=\"waiting for the bucket\" reason=\"%s\"", call->message);
+        core_log(core, FLOTILLA_LOG_WARNING, "msg=\"waiting for the bucket\" reason=\"%s\"",
+                 call->error.message);
     call->maybe_applied |= core_error_is_unknown(s->error);
     if (s->is_final || !call_may_retry(core, call, s->error)) {
-        call_end(core, call, s->error, call->message, NULL);
+        call_end(core, call, s->error, call->error.message, NULL);
         return;
     }
     bool moved = call->leader_topic != NULL &&
@@ -219,10 +207,8 @@ static int call_check_topic(struct core *core, struct core_call *call)
 
     if (topic == NULL)
         return 0;
-    if (core_topic_missing(core, topic) != 0) {
-        snprintf(call->message, sizeof(call->message), "%s", topic->missing_message);
-        return topic->missing_error;
-    }
+    if (core_topic_missing(core, topic) != 0)
+        return error_copy(&call->error, &topic->missing);
     if (!topic->known) {
         core_metadata_need(core);
         return ERR_INTERRUPTED;
@@ -231,8 +217,8 @@ static int call_check_topic(struct core *core, struct core_call *call)
         return 0;
     int rc = core_partition_missing(core, topic, call->leader_partition, call->started_ns);
     if (rc == ERR_UNKNOWN_PARTITION)
-        snprintf(call->message, sizeof(call->message), "unknown partition %s/%u: the topic has %u",
-                 topic->name, call->leader_partition, topic->partition_count);
+        (void)error_set(&call->error, rc, "unknown partition %s/%u: the topic has %u", topic->name,
+                        call->leader_partition, topic->partition_count);
     return rc;
 }
 
@@ -247,7 +233,7 @@ static int call_check_access(struct core *core, struct core_call *call)
 
     int rc = core_access_error(core, call->topic, target, &message);
     if (rc != 0)
-        snprintf(call->message, sizeof(call->message), "%s", message);
+        (void)error_set(&call->error, rc, "%s", message);
     return rc;
 }
 
@@ -279,7 +265,7 @@ static void call_run(struct core *core, struct core_work *work)
     if (call->request.endpoint == NULL) {
         int rc = core->now >= call->retry_ns ? call_try(core, call) : 0;
         if (rc != 0) {
-            call_end(core, call, rc, call->message, NULL);
+            call_end(core, call, rc, call->error.message, NULL);
             return;
         }
         if (core->now < call->retry_ns && call->retry_ns < next)

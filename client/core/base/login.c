@@ -16,7 +16,7 @@ enum {
 
 struct secret {
     char text[SASL_TOKEN_MAX + 3]; /* Has space for a line break and a zero byte. */
-    char problem[CORE_MESSAGE_SIZE];
+    struct error error;            /* Why secret_load has failed. */
 };
 
 /* Gets the current password or token. Returns false after describing the problem. */
@@ -36,12 +36,12 @@ static bool secret_load(struct core *core, struct secret *secret)
                    ? s->token_cb(s->token_data, text, SASL_TOKEN_MAX)
                    : core->io.read_secret(core->io.data, path, text, sizeof(secret->text) - 1);
     if (s->token_cb != NULL && (size <= 0 || size > limit)) {
-        snprintf(secret->problem, sizeof(secret->problem), "the token callback provided no token");
+        (void)error_set(&secret->error, ERR_AUTHENTICATION_FAILED, "the token callback provided no token");
         return false;
     }
     if (size < 0) {
-        snprintf(secret->problem, sizeof(secret->problem), "cannot read the %s file %.300s: %s", kind,
-                 secret_safe_path(path), error_text(size));
+        (void)error_set(&secret->error, ERR_AUTHENTICATION_FAILED, "cannot read the %s file %.300s: %s", kind,
+                        secret_safe_path(path), error_text(size));
         return false;
     }
     size -= size > 0 && text[size - 1] == '\n';
@@ -49,9 +49,10 @@ static bool secret_load(struct core *core, struct secret *secret)
     text[size] = '\0';
     if (size > 0 && size <= limit && strcspn(text, is_token ? "\001\r\n " : "\r\n") == (size_t)size)
         return true;
-    snprintf(secret->problem, sizeof(secret->problem),
-             "the %s%s%.300s must be one line of 1 to %d characters%s", kind, path[0] != '\0' ? " in " : "",
-             path, limit, is_token ? ", without spaces and without the word Bearer" : "");
+    (void)error_set(&secret->error, ERR_AUTHENTICATION_FAILED,
+                    "the %s%s%.300s must be one line of 1 to %d characters%s", kind,
+                    path[0] != '\0' ? " in " : "", path, limit,
+                    is_token ? ", without spaces and without the word Bearer" : "");
     return false;
 }
 
@@ -88,10 +89,10 @@ static void login_start(struct core_endpoint *e)
     } else if (e->state == ENDPOINT_READY) {
         /* The session is still valid, and the secret may be available again before it expires. */
         core_log(core, FLOTILLA_LOG_WARNING, "msg=\"cannot renew the session\" node=%u reason=\"%s\"",
-                 e->node_id, secret.problem);
+                 e->node_id, error_describe(&secret.error));
         core_timer_set(&core->timers, &e->renewal, core->now + RENEWAL_RETRY_MS * CORE_MS);
     } else {
-        core_endpoint_fail(e, ERR_AUTHENTICATION_FAILED, "%s", secret.problem);
+        core_endpoint_fail(e, ERR_AUTHENTICATION_FAILED, "%s", error_describe(&secret.error));
     }
     explicit_bzero(&secret, sizeof(secret));
 }
@@ -105,7 +106,7 @@ static void login_continue(struct core_endpoint *e, const ProtobufCBinaryData *c
     const char *problem = secret_load(core, &secret)
                               ? sasl_continue(&e->exchange, &core->security, secret.text, &core->key_cache,
                                               challenge->data, challenge->len, &message)
-                              : secret.problem;
+                              : error_describe(&secret.error);
     if (problem != NULL)
         core_endpoint_fail(e, ERR_AUTHENTICATION_FAILED, "%s", problem);
     else

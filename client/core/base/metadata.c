@@ -36,7 +36,7 @@ static struct core_topic *topic_find(struct core *core, const char *name)
 /* A denied topic keeps its id, so a group member can resolve its assignment and report the denial. */
 static bool topic_has_id(const struct core_topic *topic)
 {
-    return topic->known || (topic->partition_count > 0 && core_error_is_denial(topic->missing_error));
+    return topic->known || (topic->partition_count > 0 && core_error_is_denial(topic->missing.code));
 }
 
 struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id)
@@ -73,7 +73,7 @@ int core_topic_missing(const struct core *core, const struct core_topic *topic)
 {
     return topic->missing_since_ns != 0 &&
                    core->now - topic->missing_since_ns >= CORE_TOPIC_GRACE_MS * CORE_MS
-               ? topic->missing_error
+               ? topic->missing.code
                : 0;
 }
 
@@ -196,15 +196,16 @@ static void topic_mark_missing(struct core *core, struct core_topic *topic, cons
 {
     const char *reason = status->message[0] != '\0' ? status->message : error_text(status->error);
 
+    /* The grace starts again, because a node that has just been restored may not know every topic yet. */
+    if (topic->missing.code == ERR_NOT_PRIMARY && status->error != ERR_NOT_PRIMARY)
+        topic->missing_since_ns = 0;
+
     /* A node has more to explain only if it was asked to create the topic. */
     if (status->error == ERR_UNKNOWN_TOPIC && !core->settings.auto_create_topics)
-        snprintf(topic->missing_message, sizeof(topic->missing_message), "there is no topic %s", topic->name);
+        (void)error_set(&topic->missing, status->error, "there is no topic %s", topic->name);
     else
-        snprintf(topic->missing_message, sizeof(topic->missing_message), "topic %s: %s", topic->name, reason);
-    /* The grace starts again, because a node that has just been restored may not know every topic yet. */
-    if (topic->missing_error == ERR_NOT_PRIMARY && status->error != ERR_NOT_PRIMARY)
-        topic->missing_since_ns = 0;
-    topic->missing_error = status->error;
+        (void)error_set(&topic->missing, status->error, "topic %s: %s", topic->name, reason);
+
     topic->known = false;
     if (core_error_is_denial(status->error))
         topic->missing_since_ns = 0;
@@ -250,7 +251,7 @@ static void topic_apply(struct core *core, struct core_topic *topic, const Floti
     }
     topic->known = topic->partition_count > 0;
     topic->missing_since_ns = 0;
-    topic->missing_error = 0;
+    error_clear(&topic->missing);
 
     for (const struct core_feature *const *feature = core->features; *feature != NULL; feature++)
         if ((*feature)->on_topic != NULL)
@@ -596,38 +597,38 @@ const char *core_describe_partition(struct core *core, const struct core_topic *
     return out;
 }
 
-const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
-                                             uint32_t partition, char *out, size_t size)
+int core_describe_unreachable_leader(struct core *core, const struct core_topic *topic, uint32_t partition,
+                                     struct error *error)
 {
     const struct core_endpoint *e = core_last_leader(core, topic, partition);
 
     if (e != NULL && e->state != ENDPOINT_READY && e->reason[0] != '\0')
-        snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
-    else if (core->metadata.version == 0)
-        core_describe_unreachable(core, out, size);
-    else
-        snprintf(out, size, "%s", error_text(ERR_LEADER_NOT_AVAILABLE));
-    return out;
+        return error_set(error, ERR_LEADER_NOT_AVAILABLE, "%s:%u: %s", e->host, e->port, e->reason);
+    if (core->metadata.version != 0)
+        return error_set_code(error, ERR_LEADER_NOT_AVAILABLE);
+
+    struct error cause;
+    (void)core_describe_unreachable(core, &cause);
+    return error_set(error, ERR_LEADER_NOT_AVAILABLE, "%s", error_describe(&cause));
 }
 
-int core_describe_unreachable(const struct core *core, char *out, size_t size)
+int core_describe_unreachable(const struct core *core, struct error *error)
 {
-    snprintf(out, size, "no node responded");
+    (void)error_set(error, ERR_UNREACHABLE, "no node responded");
     for (uint32_t i = 0; i < core->endpoint_count; i++) {
         const struct core_endpoint *e = core->endpoints[i];
         if (e->state == ENDPOINT_READY)
             continue;
         /* A node that runs explains more than the nodes that are down. */
-        if (e->authenticate.endpoint != NULL || e->was_login_unfinished) {
-            snprintf(out, size,
-                     "%s:%u responds, but has not completed the login. After a restart, a node cannot check "
-                     "credentials until it reaches a majority of the cluster%s",
-                     e->host, e->port,
-                     core->security.mechanism == MECHANISM_OAUTHBEARER ? " and the token's issuer" : "");
-            return ERR_NOT_READY;
-        }
+        if (e->authenticate.endpoint != NULL || e->was_login_unfinished)
+            return error_set(
+                error, ERR_NOT_READY,
+                "%s:%u responds, but has not completed the login. After a restart, a node cannot check "
+                "credentials until it reaches a majority of the cluster%s",
+                e->host, e->port,
+                core->security.mechanism == MECHANISM_OAUTHBEARER ? " and the token's issuer" : "");
         if (e->reason[0] != '\0')
-            snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
+            (void)error_set(error, ERR_UNREACHABLE, "%s:%u: %s", e->host, e->port, e->reason);
     }
     return ERR_UNREACHABLE;
 }

@@ -3,6 +3,7 @@
 #define CLIENT_CORE_BASE_METADATA_H
 
 #include "client/core/base/endpoint.h"
+#include "proto/error.h"
 
 struct core_leader {
     uint32_t node_id; /* 0 if the leader is not known. */
@@ -20,9 +21,9 @@ struct core_topic {
     /* When a node first reported that the topic is unknown or cannot be created, or 0 if it is not missing.
      */
     uint64_t missing_since_ns;
-    /* The error in the latest such report, or a denial, which leaves `missing_since_ns` at 0. */
-    int missing_error;
-    char missing_message[CORE_MESSAGE_SIZE]; /* The message for the application, including the topic name. */
+    /* The error in the latest such report, or a denial, which leaves `missing_since_ns` at 0. Its message
+     * names the topic. */
+    struct error missing;
     uint64_t refreshed_ns; /* When a node with up-to-date metadata last reported on this topic. */
     uint32_t partition_count;
     struct core_leader *leaders;
@@ -63,7 +64,7 @@ struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id);
 /* Works like core_metadata_need, but requests all topics. A group member needs this to resolve the topic ids
  * in its assignment. */
 void core_metadata_need_all(struct core *core);
-/* Returns the topic's `missing_error` if it has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
+/* Returns the topic's `missing.code` if it has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
 int core_topic_missing(const struct core *core, const struct core_topic *topic);
 /* Checks whether a partition of a known topic exists. `since_ns` is the time at which the caller first needed
  * it. Returns 0 if it exists, or ERR_UNKNOWN_PARTITION if it is still missing after CORE_TOPIC_GRACE_MS.
@@ -92,14 +93,14 @@ struct core_endpoint *core_any_endpoint(struct core *core, unsigned rotation);
 const char *core_describe_partition(struct core *core, const struct core_topic *topic, uint32_t partition,
                                     char *out, size_t size);
 /* Describes why the partition's leader is unreachable, such as "host:port: connection refused". Returns
- * `out`. */
-const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
-                                             uint32_t partition, char *out, size_t size);
+ * ERR_LEADER_NOT_AVAILABLE. */
+int core_describe_unreachable_leader(struct core *core, const struct core_topic *topic, uint32_t partition,
+                                     struct error *error);
 /* Returns the endpoint of the partition's last known leader, or NULL. `topic` may be NULL. */
 const struct core_endpoint *core_last_leader(struct core *core, const struct core_topic *topic,
                                              uint32_t partition);
 /* Describes why no node serves the client. Returns ERR_NOT_READY if one responds but completes no login,
  * otherwise ERR_UNREACHABLE. */
-int core_describe_unreachable(const struct core *core, char *out, size_t size);
+int core_describe_unreachable(const struct core *core, struct error *error);
 
 #endif

@@ -1,5 +1,6 @@
 /* Parses and validates the named options of flotilla.h. */
 #include "client/core/base/options.h"
+#include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
@@ -160,22 +161,25 @@ static bool option_store(const struct option *o, struct option_values *values, c
     return true;
 }
 
-static void describe_bad_value(const struct option *o, const char *value, char *error, size_t error_size)
+static void describe_bad_value(const struct option *o, const char *value, struct error *error)
 {
     switch (o->kind) {
     case OPTION_CHOICE:
-        snprintf(error, error_size, "option %s: '%.64s' is not one of: %s", o->name, value, o->choices);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "option %s: '%.64s' is not one of: %s", o->name, value,
+                        o->choices);
         break;
     case OPTION_TEXT:
     case OPTION_SECRET:
-        snprintf(error, error_size, "option %s: must have %" PRId64 " to %" PRId64 " characters", o->name,
-                 o->min, o->max);
+        (void)error_set(error, ERR_INVALID_ARGUMENT,
+                        "option %s: must have %" PRId64 " to %" PRId64 " characters", o->name, o->min,
+                        o->max);
         break;
     case OPTION_NUMBER:
     case OPTION_SIZE:
-        snprintf(error, error_size, "option %s: '%.64s' is not a number from %" PRId64 " to %" PRId64 "%s",
-                 o->name, value, o->min, o->max,
-                 o->kind == OPTION_SIZE ? " (suffixes k, m, g are allowed)" : "");
+        (void)error_set(error, ERR_INVALID_ARGUMENT,
+                        "option %s: '%.64s' is not a number from %" PRId64 " to %" PRId64 "%s", o->name,
+                        value, o->min, o->max,
+                        o->kind == OPTION_SIZE ? " (suffixes k, m, g are allowed)" : "");
         break;
     }
 }
@@ -188,7 +192,7 @@ static const struct option *option_find(const char *name)
     return NULL;
 }
 
-static void describe_unknown(const char *name, char *error, size_t error_size)
+static void describe_unknown(const char *name, struct error *error)
 {
     const char *names[OPTION_COUNT];
 
@@ -196,9 +200,10 @@ static void describe_unknown(const char *name, char *error, size_t error_size)
         names[i] = option_table[i].name;
     const char *nearest = nearest_name(name, names, OPTION_COUNT);
     if (nearest != NULL)
-        snprintf(error, error_size, "unknown option '%.64s': did you mean %s?", name, nearest);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "unknown option '%.64s': did you mean %s?", name,
+                        nearest);
     else
-        snprintf(error, error_size, "unknown option '%.64s'", name);
+        (void)error_set(error, ERR_INVALID_ARGUMENT, "unknown option '%.64s'", name);
 }
 
 struct flotilla_options *flotilla_options_create(void)
@@ -228,33 +233,36 @@ void flotilla_options_destroy(struct flotilla_options *options)
     free(options);
 }
 
+static int options_set(struct flotilla_options *options, const char *name, const char *value,
+                       struct error *error)
+{
+    if (options == NULL || name == NULL || value == NULL)
+        return error_set(error, ERR_INVALID_ARGUMENT, "an option needs a name and a value");
+
+    const struct option *o = option_find(name);
+    if (o == NULL) {
+        describe_unknown(name, error);
+        return ERR_INVALID_ARGUMENT;
+    }
+    if (!option_store(o, &options->values, value)) {
+        describe_bad_value(o, value, error);
+        return ERR_INVALID_ARGUMENT;
+    }
+
+    if (!option_is_string(o))
+        strcpy(options->text[o - option_table], value);
+    return 0;
+}
+
 int flotilla_options_set(struct flotilla_options *options, const char *name, const char *value, char *error,
                          size_t error_size)
 {
-    char unused[1];
-    const struct option *o;
+    struct error cause;
+    int rc = options_set(options, name, value, &cause);
 
-    if (error == NULL || error_size == 0) {
-        error = unused;
-        error_size = sizeof(unused);
-    }
-    if (options == NULL || name == NULL || value == NULL) {
-        snprintf(error, error_size, "an option needs a name and a value");
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
-    }
-    o = option_find(name);
-    if (o == NULL) {
-        describe_unknown(name, error, error_size);
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
-    }
-    if (!option_store(o, &options->values, value)) {
-        describe_bad_value(o, value, error, error_size);
-        return FLOTILLA_ERR_INVALID_ARGUMENT;
-    }
-    if (!option_is_string(o))
-        strcpy(options->text[o - option_table], value);
-    error[0] = '\0';
-    return 0;
+    if (error != NULL && error_size > 0)
+        snprintf(error, error_size, "%s", rc != 0 ? error_describe(&cause) : "");
+    return rc;
 }
 
 const char *flotilla_options_get(const struct flotilla_options *options, const char *name)

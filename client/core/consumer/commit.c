@@ -80,15 +80,15 @@ static void run_end(struct core_commit_run *run, int status, const char *message
 static void report_denial(struct core_consumer *consumer, const struct core_commit_run *run, int status,
                           const char *why)
 {
-    char message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
     if (status == 0)
         consumer->commit_denial = 0;
     if (!core_error_is_denial(status) || run->commit.cb != NULL || consumer->commit_denial == status)
         return;
     consumer->commit_denial = status;
-    snprintf(message, sizeof(message), "group %s: cannot commit: %s", run->group, why);
-    core_consumer_push_group_error(consumer, status, message);
+    (void)error_set(&error, status, "group %s: cannot commit: %s", run->group, why);
+    core_consumer_push_group_error(consumer, status, error.message);
 }
 
 static void on_commit(void *data, int status, const char *message, const uint8_t *header, size_t size,

@@ -84,7 +84,7 @@ static void topic_check(struct core *core, struct core_consumer *consumer, struc
 
     if (!t->all)
         return;
-    if (missing != 0 && t->begun == 0 && !core_awaits_primary(core, missing, t->topic->missing_message)) {
+    if (missing != 0 && t->begun == 0 && !core_awaits_primary(core, missing, t->topic->missing.message)) {
         t->all = false;
         core_consumer_push_topic_error(consumer, t->topic->name, missing,
                                        missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));

@@ -335,16 +335,16 @@ static void insert_in_order(struct flotilla_batch_list *list, struct flotilla_ba
 static struct flotilla_batch *block_partition(struct inbox_partition *p, const struct flotilla_batch *corrupt)
 {
     struct flotilla_batch *event = inbox_batch_create(INBOX_ERROR, NULL);
-    char message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
-    snprintf(message, sizeof(message),
-             "%s/%d: cannot read offset %lld: %s. To skip its batch, continue at offset %lld", p->topic,
-             p->index, (long long)corrupt->first_offset, error_text(corrupt->status),
-             (long long)corrupt->next_offset);
+    (void)error_set(&error, corrupt->status,
+                    "%s/%d: cannot read offset %lld: %s. To skip its batch, continue at offset %lld",
+                    p->topic, p->index, (long long)corrupt->first_offset, error_text(corrupt->status),
+                    (long long)corrupt->next_offset);
     event->inbox = corrupt->inbox;
     event->partition = p;
     event->status = corrupt->status;
-    event->message = memory_strdup(message);
+    event->message = memory_strdup(error.message);
     p->is_blocked = true;
     return event;
 }

@@ -82,14 +82,14 @@ void core_member_leave_end(struct core_member *m, int status, const char *messag
 /* Ends the membership with an error event. The member rejoins only if the application joins again. */
 static void member_fail(struct core_member *m, int status, const char *why)
 {
-    char message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
     member_lose(m, why);
     m->state = MEMBER_OUT;
     core_timer_clear(&core_of(m)->timers, &m->timer);
-    snprintf(message, sizeof(message), "group %s: %s", settings_of(m)->group, why);
-    core_consumer_push_group_error(m->consumer, status, message);
-    core_member_leave_end(m, status, message);
+    (void)error_set(&error, status, "group %s: %s", settings_of(m)->group, why);
+    core_consumer_push_group_error(m->consumer, status, error.message);
+    core_member_leave_end(m, status, error.message);
 }
 
 /* ---- leaving ---- */
@@ -238,11 +238,11 @@ static void member_back_off(struct core_member *m, bool immediately)
 /* Reports an access error once, and schedules the next attempt to join. */
 static void member_await_access(struct core_member *m, int status, const char *why)
 {
-    char message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
-    snprintf(message, sizeof(message), "group %s: %s", settings_of(m)->group, why);
+    (void)error_set(&error, status, "group %s: %s", settings_of(m)->group, why);
     if (m->access_error != status)
-        core_consumer_push_group_error(m->consumer, status, message);
+        core_consumer_push_group_error(m->consumer, status, error.message);
     m->access_error = status;
     m->retry_ns = core_of(m)->now + CORE_DENIAL_MS * CORE_MS;
 }

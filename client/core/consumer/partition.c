@@ -17,18 +17,18 @@ static struct core *core_of(const struct core_consumer_partition *p)
 static void push_error(struct core_consumer *consumer, struct inbox_partition *shared, int status,
                        const char *why)
 {
-    char message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
     struct flotilla_batch *batch = inbox_batch_create(INBOX_ERROR, NULL);
 
     if (inbox_partition_topic(shared)[0] == '\0')
-        snprintf(message, sizeof(message), "%s", why);
+        (void)error_set(&error, status, "%s", why);
     else if (inbox_partition_index(shared) >= 0)
-        snprintf(message, sizeof(message), "%s/%d: %s", inbox_partition_topic(shared),
-                 inbox_partition_index(shared), why);
+        (void)error_set(&error, status, "%s/%d: %s", inbox_partition_topic(shared),
+                        inbox_partition_index(shared), why);
     else
-        snprintf(message, sizeof(message), "%s: %s", inbox_partition_topic(shared), why);
+        (void)error_set(&error, status, "%s: %s", inbox_partition_topic(shared), why);
     batch->status = status;
-    batch->message = memory_strdup(message);
+    batch->message = memory_strdup(error.message);
     inbox_push(consumer->inbox, shared, batch);
 }
 
@@ -299,7 +299,7 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
 {
     int missing = core_topic_missing(core, p->topic);
 
-    if (missing != 0 && !core_awaits_primary(core, missing, p->topic->missing_message)) {
+    if (missing != 0 && !core_awaits_primary(core, missing, p->topic->missing.message)) {
         core_consumer_partition_stop(p, missing,
                                      missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
         return false;
@@ -440,15 +440,15 @@ bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_bat
         core_consumer_partition_find(consumer, topic, (uint32_t)flotilla_batch_partition(batch));
     /* A fenced member joins again by itself, and reports its partitions as lost. */
     bool is_fenced = p->hold != HOLD_NONE && error_class_of(status) == ERROR_FENCED;
-    char why[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
     inbox_partition_withhold(consumer->inbox, p->shared, status);
     if (is_fenced || core_error_is_access(status))
         core_timer_set(&consumer->core->timers, &p->redelivery,
                        consumer->core->now + CORE_DENIAL_MS * CORE_MS);
-    snprintf(why, sizeof(why), "%s/%u: cannot commit: %s", topic->name, p->index, message);
+    (void)error_set(&error, status, "%s/%u: cannot commit: %s", topic->name, p->index, message);
     if (!is_fenced)
-        core_consumer_push_group_error(consumer, status, why);
+        core_consumer_push_group_error(consumer, status, error.message);
     core_run(consumer->core);
     return true;
 }

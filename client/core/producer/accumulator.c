@@ -115,7 +115,7 @@ static int fail_append(struct accumulator *a, int status, const char *format, ..
     va_list arguments;
 
     va_start(arguments, format);
-    vsnprintf(a->message, sizeof(a->message), format, arguments);
+    (void)error_vset(&a->append_failure, status, format, arguments);
     va_end(arguments);
     return status;
 }
@@ -151,7 +151,7 @@ static bool await_metadata(struct accumulator *a, struct accumulator_topic *topi
 {
     bool woken = false;
 
-    while (topic->status == 0 && !topic->is_count_confirmed && !topic_has(topic, partition) &&
+    while (topic->error.code == 0 && !topic->is_count_confirmed && !topic_has(topic, partition) &&
            a->fatal == 0) {
         if (topic_want(a, topic, partition) || !woken) {
             woken = true;
@@ -170,9 +170,9 @@ static void topic_clear_error(struct accumulator *a, struct accumulator_topic *t
 {
     if (topic->waiting > 0)
         return;
-    if (topic->status != 0)
+    if (topic->error.code != 0)
         topic_request_metadata(a, topic);
-    topic->status = 0;
+    topic->error.code = 0; /* The caller still reads the message. */
     topic->is_count_confirmed = false;
     topic->wanted = 0;
 }
@@ -183,16 +183,16 @@ static int await_topic(struct accumulator *a, struct accumulator_topic *topic, i
     topic->waiting++;
     bool in_time = await_metadata(a, topic, partition, deadline);
     topic->waiting--;
-    int status = topic->status;
+    int status = topic->error.code;
     if (!in_time)
         return fail_append(a, ERR_OVERLOADED, "topic %s: no metadata received yet: %s", topic->name,
-                           a->unreachable_reason[0] != '\0' ? a->unreachable_reason
-                                                            : "the request has not been sent yet");
+                           a->unreachable.code != 0 ? error_describe(&a->unreachable)
+                                                    : "the request has not been sent yet");
     if (status == 0 && (topic_has(topic, partition) || a->fatal != 0))
         return a->fatal;
     topic_clear_error(a, topic);
     if (status != 0)
-        return fail_append(a, status, "%s", topic->message);
+        return fail_append(a, status, "%s", topic->error.message);
     return fail_unknown_partition(a, topic, partition);
 }
 
@@ -366,8 +366,8 @@ static int append_locked(struct accumulator *a, const struct accumulator_record 
     bool is_full = a->buffered_bytes + max_size + REPORT_CHARGE > (size_t)a->settings.buffer_bytes;
     int rc = a->fatal;
 
-    if (rc == 0 &&
-        (!topic_has(topic, r->partition) || topic->status != 0 || is_full || max_size > MAX_RECORD_SIZE)) {
+    if (rc == 0 && (!topic_has(topic, r->partition) || topic->error.code != 0 || is_full ||
+                    max_size > MAX_RECORD_SIZE)) {
         deadline = wait_deadline_after(a->settings.block_ms);
         rc = await_topic(a, topic, r->partition, &deadline);
         if (rc == 0)
@@ -394,8 +394,8 @@ int accumulator_append(struct accumulator *a, const struct accumulator_record *r
     pthread_mutex_lock(&a->lock);
     int rc = append_locked(a, record, max_size, &wake);
     /* Copies the message under the lock, before another thread's error overwrites it. */
-    if (rc != 0 && record->error != NULL)
-        snprintf(record->error, record->error_size, "%s", a->message);
+    if (rc != 0)
+        (void)error_set(record->error, rc, "%s", a->append_failure.message);
     unlock_and_wake(a, wake);
     return rc;
 }
@@ -460,18 +460,17 @@ void accumulator_set_topic(struct accumulator *a, const char *name, uint32_t par
         if (status == ERR_UNKNOWN_PARTITION) {
             topic->is_count_confirmed = true;
         } else {
-            topic->status = status;
-            snprintf(topic->message, sizeof(topic->message), "%s", message);
+            (void)error_set(&topic->error, status, "%s", message);
         }
         broadcast_changed(a);
     }
     pthread_mutex_unlock(&a->lock);
 }
 
-void accumulator_set_unreachable_reason(struct accumulator *a, const char *why)
+void accumulator_set_unreachable_reason(struct accumulator *a, const struct error *cause)
 {
     pthread_mutex_lock(&a->lock);
-    snprintf(a->unreachable_reason, sizeof(a->unreachable_reason), "%s", why);
+    (void)error_copy(&a->unreachable, cause);
     pthread_mutex_unlock(&a->lock);
 }
 

@@ -12,6 +12,7 @@
 
 #include "client/core/base/state.h"
 #include "proto/batch.h"
+#include "proto/error.h"
 #include <pthread.h>
 
 struct accumulator;
@@ -24,8 +25,7 @@ struct accumulator_waiter {
     bool is_done;
     int status;
     int64_t offset;
-    char *error;
-    size_t error_size;
+    struct error *error; /* Receives a failure; may be NULL. */
 };
 
 /* One batch of records, from its first append to its delivery report. */
@@ -57,7 +57,7 @@ struct core_batch {
     int64_t base_offset;
     int64_t append_time_ms;
     int durability;
-    char message[CORE_MESSAGE_SIZE];
+    char message[CORE_MESSAGE_SIZE]; /* For the delivery reports. A struct error is too large for a batch. */
     /* NULL, or an entry for each appended record: NULL, or why it violates the topic's contract. The batch
      * owns the messages. These `rejected` records have left the builder, and `status` is not about them. */
     char **rejections;
@@ -108,8 +108,7 @@ struct accumulator_record {
     size_t header_count;
     void *opaque;
     struct accumulator_waiter *waiter; /* NULL unless a thread waits for this record. */
-    char *error;                       /* Receives the message of a failure; may be NULL. */
-    size_t error_size;
+    struct error *error;               /* Receives a failure; may be NULL. */
 };
 /* [app] Appends a record and waits for its result. Returns 0 and sets `offset`, or returns an error. */
 int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset);
@@ -120,7 +119,7 @@ int accumulator_append(struct accumulator *a, const struct accumulator_record *r
 /* [app] See flotilla_producer_poll. */
 int accumulator_poll(struct accumulator *a, int timeout_ms);
 /* [app] See flotilla_producer_flush. */
-int accumulator_flush(struct accumulator *a, int timeout_ms, char *error, size_t error_size);
+int accumulator_flush(struct accumulator *a, int timeout_ms, struct error *error);
 /* [app] Returns the number of records that are accepted and not yet reported. */
 uint64_t accumulator_pending(const struct accumulator *a);
 
@@ -135,7 +134,7 @@ void accumulator_collect(struct accumulator *a,
 void accumulator_set_topic(struct accumulator *a, const char *topic, uint32_t partition_count, int status,
                            const char *message);
 /* [io] Stores why no node is reachable, for the error message of threads that wait for metadata. */
-void accumulator_set_unreachable_reason(struct accumulator *a, const char *why);
+void accumulator_set_unreachable_reason(struct accumulator *a, const struct error *cause);
 const char *accumulator_topic_name(const struct accumulator_topic *t);
 /* The state of a partition's oldest unsent batch. accumulator_peek [io] returns it with the batch's creation
  * time. */

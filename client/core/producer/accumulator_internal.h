@@ -14,9 +14,8 @@ enum {
 struct accumulator_topic {
     TAILQ_ENTRY(accumulator_topic) link;
     char name[CORE_TOPIC_SIZE];
-    bool requested; /* The metadata request has been passed to the core. */
-    int status;     /* The topic's error, or 0. With 0 and no partitions, the metadata is not known yet. */
-    char message[CORE_MESSAGE_SIZE]; /* Describes a nonzero `status`. */
+    bool requested;     /* The metadata request has been passed to the core. */
+    struct error error; /* With the code 0 and no partitions, the metadata is not known yet. */
     struct accumulator_partition **partitions;
     /* Length of `partitions`. It exceeds partition_count if the topic was re-created with fewer
      * partitions. */
@@ -52,11 +51,11 @@ struct accumulator {
     struct core_batch_list spare;
     unsigned spare_count;
     uint64_t random;
-    int fatal;
-    int first_failure; /* The first error since the last flush, returned if there is no callback. */
-    char first_message[2 * CORE_MESSAGE_SIZE];
-    char message[2 * CORE_MESSAGE_SIZE];        /* Explains `fatal`, or why the last append has failed. */
-    char unreachable_reason[CORE_MESSAGE_SIZE]; /* Describes why no node is reachable. */
+    int fatal;                   /* The code with which all appends fail, or 0. */
+    struct error append_failure; /* Explains `fatal`, or why the last append has failed. */
+    struct error
+        first_failure;        /* The first since the last flush, which returns it if there is no callback. */
+    struct error unreachable; /* Why no node is reachable. Its code is 0 until the core has tried. */
 };
 
 /* Waits for a state change. Returns false if the deadline has passed. */
@@ -79,12 +78,6 @@ static inline void unlock_and_wake(struct accumulator *a, bool wake)
     pthread_mutex_unlock(&a->lock);
     if (wake)
         a->hooks.wake(a->hooks.data);
-}
-
-static inline void accumulator_waiter_set_error(const struct accumulator_waiter *w, const char *message)
-{
-    if (w->error != NULL && w->error_size > 0)
-        snprintf(w->error, w->error_size, "%s", message);
 }
 
 void accumulator_batch_free(struct core_batch *batch);

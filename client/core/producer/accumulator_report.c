@@ -149,7 +149,7 @@ static bool has_pending(const struct accumulator *a, uint64_t last_batch)
     return oldest != NULL && oldest->number <= last_batch;
 }
 
-int accumulator_flush(struct accumulator *a, int timeout_ms, char *error, size_t error_size)
+int accumulator_flush(struct accumulator *a, int timeout_ms, struct error *error)
 {
     struct wait_deadline deadline = wait_deadline_after(timeout_ms);
     int rc = 0;
@@ -165,14 +165,12 @@ int accumulator_flush(struct accumulator *a, int timeout_ms, char *error, size_t
             rc = ERR_TIMED_OUT;
     }
     a->flushing--;
-    if (rc != 0 && error != NULL)
-        snprintf(error, error_size, "timed out with %llu records not reported yet",
-                 (unsigned long long)accumulator_pending(a));
-    if (rc == 0 && a->cb == NULL) {
-        rc = a->first_failure;
-        if (rc != 0 && error != NULL)
-            snprintf(error, error_size, "%s", a->first_message);
-        a->first_failure = 0;
+    if (rc != 0)
+        (void)error_set(error, rc, "timed out with %llu records not reported yet",
+                        (unsigned long long)accumulator_pending(a));
+    if (rc == 0 && a->cb == NULL && a->first_failure.code != 0) {
+        rc = error_copy(error, &a->first_failure);
+        error_clear(&a->first_failure);
     }
     pthread_mutex_unlock(&a->lock);
     return rc;
@@ -187,7 +185,7 @@ uint64_t accumulator_pending(const struct accumulator *a)
 
 int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset)
 {
-    struct accumulator_waiter waiter = {.error = record->error, .error_size = record->error_size};
+    struct accumulator_waiter waiter = {.error = record->error};
     struct wait_deadline never = wait_deadline_after(-1);
 
     record->waiter = &waiter;
@@ -240,7 +238,8 @@ static void complete_waiters(struct core_batch *batch)
         struct flotilla_delivery report = record_report(batch, w->index, skipped);
         w->status = report.status;
         w->offset = report.offset;
-        accumulator_waiter_set_error(w, report.message);
+        if (report.status != 0)
+            (void)error_set(w->error, report.status, "%s", report.message);
         w->is_done = true;
     }
     batch->waiters = NULL;
@@ -257,12 +256,10 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
     batch->partition->taken--;
     a->completed++;
     complete_waiters(batch);
-    if (batch->status != 0 && a->first_failure == 0) {
-        a->first_failure = batch->status;
-        snprintf(a->first_message, sizeof(a->first_message), "%s", batch->message);
-    } else if (batch->rejected > 0 && a->first_failure == 0) {
-        a->first_failure = ERR_CONTRACT_VIOLATED;
-        snprintf(a->first_message, sizeof(a->first_message), "%s", core_batch_first_rejection(batch));
+    if (batch->status != 0 && a->first_failure.code == 0) {
+        (void)error_set(&a->first_failure, batch->status, "%s", batch->message);
+    } else if (batch->rejected > 0 && a->first_failure.code == 0) {
+        (void)error_set(&a->first_failure, ERR_CONTRACT_VIOLATED, "%s", core_batch_first_rejection(batch));
     }
     if (!is_reported_by_poll(a)) {
         batch_settle(a, batch);
@@ -289,7 +286,7 @@ void accumulator_fail(struct accumulator *a, int status, const char *message)
 {
     pthread_mutex_lock(&a->lock);
     a->fatal = status;
-    snprintf(a->message, sizeof(a->message), "%s", message);
+    (void)error_set(&a->append_failure, status, "%s", message);
     broadcast_changed(a);
     pthread_mutex_unlock(&a->lock);
 }
@@ -297,7 +294,8 @@ void accumulator_fail(struct accumulator *a, int status, const char *message)
 void accumulator_resume(struct accumulator *a)
 {
     pthread_mutex_lock(&a->lock);
-    a->fatal = a->first_failure = 0;
-    a->message[0] = '\0';
+    a->fatal = 0;
+    error_clear(&a->first_failure);
+    error_clear(&a->append_failure);
     pthread_mutex_unlock(&a->lock);
 }

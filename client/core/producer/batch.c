@@ -161,13 +161,14 @@ static void batch_out_of_order(struct core *core, struct core_producer_partition
 static void batch_lost_transaction(struct core *core, struct core_batch *batch,
                                    const Flotilla__Status *status)
 {
-    char why[CORE_MESSAGE_SIZE];
+    struct error error;
 
-    snprintf(why, sizeof(why),
-             "the transaction has timed out, was aborted by an operator, or another producer has taken the "
-             "transactional id (%s)",
-             status->message[0] ? status->message : error_text(status->error));
-    core_producer_batch_fail(core, batch->owner, batch, status->error, why);
+    (void)error_set(
+        &error, status->error,
+        "the transaction has timed out, was aborted by an operator, or another producer has taken the "
+        "transactional id (%s)",
+        status->message[0] ? status->message : error_text(status->error));
+    core_producer_batch_fail(core, batch->owner, batch, status->error, error.message);
 }
 
 /* A running producer keeps its batches through a switchover. A new one has probably reached the wrong
@@ -227,10 +228,11 @@ static void batch_on_violation(struct core *core, struct core_batch *batch,
     if (batch->builder.count == 0) {
         batch_end(p, batch, ERR_CONTRACT_VIOLATED, why);
     } else if (transaction != NULL) {
-        char message[CORE_MESSAGE_SIZE];
-        snprintf(message, sizeof(message), "another record of the transaction was rejected: %s", why);
+        struct error error;
+        (void)error_set(&error, ERR_TRANSACTION_FAILED, "another record of the transaction was rejected: %s",
+                        why);
         core_transaction_on_batch(transaction, ERR_CONTRACT_VIOLATED, why);
-        batch_end(p, batch, ERR_TRANSACTION_FAILED, message);
+        batch_end(p, batch, ERR_TRANSACTION_FAILED, error.message);
     }
 }
 

@@ -37,16 +37,17 @@ static int partition_expiry_error(const struct core_producer_partition *p)
 
 static void partition_expire(struct core *core, struct core_producer_partition *p)
 {
-    char why[2 * CORE_MESSAGE_SIZE];
+    struct error error;
     struct core_batch *batch;
 
     while ((batch = TAILQ_FIRST(&p->in_flight)) != NULL &&
            core_producer_batch_deadline(p, batch) <= core->now) {
-        snprintf(why, sizeof(why), "not acknowledged within delivery.timeout.ms=%lld: %s",
-                 (long long)p->producer->settings.delivery_timeout_ms,
-                 p->last_message[0] != '\0' ? p->last_message : "no leader could be reached");
+        (void)error_set(&error, partition_expiry_error(p),
+                        "not acknowledged within delivery.timeout.ms=%lld: %s",
+                        (long long)p->producer->settings.delivery_timeout_ms,
+                        p->last_message[0] != '\0' ? p->last_message : "no leader could be reached");
         batch->is_unknown |= batch->is_sent;
-        core_producer_batch_fail(core, p, batch, partition_expiry_error(p), why);
+        core_producer_batch_fail(core, p, batch, error.code, error.message);
     }
 }
 
@@ -54,18 +55,19 @@ static void partition_expire(struct core *core, struct core_producer_partition *
 static void partition_expire_waiting(struct core *core, struct core_producer_partition *p)
 {
     uint64_t timeout = (uint64_t)p->producer->settings.delivery_timeout_ms * CORE_MS;
-    char reason[2 * CORE_MESSAGE_SIZE];
+    struct error cause;
     uint64_t created;
 
     while (accumulator_peek(p->producer->accumulator, p->shared, &created) != WAITING_NONE &&
            created + timeout <= core->now) {
         struct core_batch *batch = accumulator_take(p->producer->accumulator, p->shared);
         batch->status = partition_expiry_error(p);
+        if (batch->status == ERR_LEADER_NOT_AVAILABLE)
+            (void)core_describe_unreachable_leader(core, p->topic, p->index, &cause);
+        else
+            (void)error_set_code(&cause, batch->status);
         snprintf(batch->message, sizeof(batch->message), "%s/%u: not sent within delivery.timeout.ms: %s",
-                 p->topic->name, p->index,
-                 batch->status != ERR_LEADER_NOT_AVAILABLE
-                     ? error_text(batch->status)
-                     : core_describe_unreachable_leader(core, p->topic, p->index, reason, sizeof(reason)));
+                 p->topic->name, p->index, error_describe(&cause));
         core_producer_complete(p->producer, batch);
     }
 }
@@ -231,7 +233,7 @@ static bool partition_topic_is_gone(struct core *core, struct core_producer_part
         return false;
     }
     core_producer_partition_fail_all(core, p, missing, "the topic no longer exists");
-    accumulator_set_topic(p->producer->accumulator, p->topic->name, 0, missing, p->topic->missing_message);
+    accumulator_set_topic(p->producer->accumulator, p->topic->name, 0, missing, p->topic->missing.message);
     return true;
 }
 

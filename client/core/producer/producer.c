@@ -130,7 +130,7 @@ static int wanted_check(struct core *core, const struct core_wanted *w, const ch
 {
     int missing = core_topic_missing(core, w->topic);
 
-    *message = w->topic->missing_message;
+    *message = w->topic->missing.message;
     if (missing == 0 && !w->topic->known)
         missing = core_access_error(core, w->topic, NULL, message);
     if (missing != 0)
@@ -145,7 +145,7 @@ static int wanted_check(struct core *core, const struct core_wanted *w, const ch
 /* Passes the metadata results that are available to the accumulator. */
 static void producer_check_wanted(struct core_producer *producer)
 {
-    char reason[2 * CORE_MESSAGE_SIZE];
+    struct error cause;
     size_t kept = 0;
 
     for (size_t i = 0; i < producer->wanted_count; i++) {
@@ -160,8 +160,8 @@ static void producer_check_wanted(struct core_producer *producer)
     }
     producer->wanted_count = kept;
     if (kept > 0) {
-        core_describe_unreachable(producer->core, reason, sizeof(reason));
-        accumulator_set_unreachable_reason(producer->accumulator, reason);
+        core_describe_unreachable(producer->core, &cause);
+        accumulator_set_unreachable_reason(producer->accumulator, &cause);
     }
 }
 

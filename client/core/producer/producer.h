@@ -71,8 +71,7 @@ struct core_producer {
     /* NULL without a transactional id. Otherwise the transactions provide the producer id and the epoch. */
     struct core_transaction *transaction;
     /* After INIT_PRODUCER is denied, batches fail with this error until `id_retry_ns`. */
-    int id_denial;
-    char id_denial_message[CORE_MESSAGE_SIZE];
+    struct error id_denial;
     uint64_t id_retry_ns;
 };
 

@@ -44,8 +44,7 @@ static void on_init(void *data, int status, const char *message, const uint8_t *
         producer->producer_epoch = (int16_t)m->producer_epoch;
         producer->id_known = true;
     } else if (core_error_is_denial(status)) {
-        producer->id_denial = status;
-        snprintf(producer->id_denial_message, sizeof(producer->id_denial_message), "%s", message);
+        (void)error_set(&producer->id_denial, status, "%s", message);
         producer->id_retry_ns = producer->core->now + CORE_DENIAL_MS * CORE_MS;
     } else if (!core_error_is_retriable(status) && !core_error_is_rejection(status)) {
         core_producer_fail(producer, status, message);
@@ -149,7 +148,7 @@ bool core_producer_partition_has_id(struct core *core, struct core_producer_part
         return true;
     }
     if (core->now < producer->id_retry_ns)
-        core_producer_partition_fail_all(core, p, producer->id_denial, producer->id_denial_message);
+        core_producer_partition_fail_all(core, p, producer->id_denial.code, producer->id_denial.message);
     else
         core_producer_request_id(producer);
     return false;

@@ -39,8 +39,8 @@ struct core_transaction {
     bool needs_epoch;     /* The producer has no epoch, or the coordinator has rejected it. */
     bool epoch_is_used;   /* The cluster may have received a batch or offsets with the current epoch. */
     struct bytes offsets; /* The packed COMMIT_OFFSETS request, until it has succeeded. */
-    char reason[2 * CORE_MESSAGE_SIZE]; /* The cause of FAILED or FENCED. */
-    int permanent_error;                /* See flotilla_transaction_permanent_error. */
+    struct error failure; /* The cause of FAILED or FENCED. */
+    int permanent_error;  /* See flotilla_transaction_permanent_error. */
 
     struct core_transaction_step step; /* Its `cb` is NULL between steps. */
     uint64_t deadline_ns;
@@ -62,13 +62,13 @@ static const char *id_of(const struct core_transaction *t)
 static void step_finish(struct core_transaction *t, int status, const char *why)
 {
     struct core_transaction_step step = t->step;
-    char message[4 * CORE_MESSAGE_SIZE] = "";
+    struct error error;
 
     if (status != 0)
-        snprintf(message, sizeof(message), "transaction %s: %s", id_of(t), why);
+        (void)error_set(&error, status, "transaction %s: %s", id_of(t), why);
     t->step.cb = NULL;
     core_timer_clear(&core_of(t)->timers, &t->timer);
-    step.cb(step.data, status, message);
+    step.cb(step.data, status, status != 0 ? error.message : "");
 }
 
 /* Changes the phase. The accumulator accepts records only while the transaction is open. */
@@ -80,9 +80,9 @@ static void enter(struct core_transaction *t, enum transaction_phase phase)
     if (phase == OPEN)
         accumulator_resume(a);
     else if (phase == FAILED)
-        accumulator_fail(a, ERR_TRANSACTION_FAILED, t->reason);
+        accumulator_fail(a, ERR_TRANSACTION_FAILED, t->failure.message);
     else if (phase == FENCED)
-        accumulator_fail(a, ERR_FENCED_PRODUCER, t->reason);
+        accumulator_fail(a, ERR_FENCED_PRODUCER, t->failure.message);
     else
         accumulator_fail(a, ERR_INVALID_TRANSACTION_STATE,
                          "no transaction is open: call flotilla_transaction_begin first");
@@ -91,7 +91,7 @@ static void enter(struct core_transaction *t, enum transaction_phase phase)
 
 static void transaction_fail(struct core_transaction *t, const char *why)
 {
-    snprintf(t->reason, sizeof(t->reason), "%s", why);
+    (void)error_set(&t->failure, ERR_TRANSACTION_FAILED, "%s", why);
     core_log(core_of(t), FLOTILLA_LOG_WARNING, "msg=\"transaction failed\" transactional_id=%s reason=\"%s\"",
              id_of(t), why);
     enter(t, FAILED);
@@ -149,7 +149,8 @@ static void on_init_failed(struct core_transaction *t, int status, const char *m
         step_finish(t, status, message);
         return;
     }
-    snprintf(t->reason, sizeof(t->reason), "another producer has taken the transactional id: %s", message);
+    (void)error_set(&t->failure, ERR_FENCED_PRODUCER, "another producer has taken the transactional id: %s",
+                    message);
     enter(t, FENCED);
 }
 
@@ -166,13 +167,13 @@ static void on_end_failed(struct core_transaction *t, int status, const char *me
 
 static void on_offsets(struct core_transaction *t, int status, const char *message)
 {
-    char why[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
     t->offsets.size = 0;
     if (status == 0 || t->phase != FLUSHING)
         return;
-    snprintf(why, sizeof(why), "cannot add the consumer's offsets: %s", message);
-    transaction_reject(t, status, why);
+    (void)error_set(&error, status, "cannot add the consumer's offsets: %s", message);
+    transaction_reject(t, status, error.message);
 }
 
 static void on_response(void *data, int status, const char *message, const uint8_t *header, size_t size,
@@ -328,10 +329,10 @@ static void step_continue(struct core_transaction *t)
         (t->epoch_is_used ? send_end : transaction_complete)(t);
         break;
     case FAILED:
-        step_finish(t, ERR_TRANSACTION_FAILED, t->reason);
+        step_finish(t, ERR_TRANSACTION_FAILED, t->failure.message);
         break;
     case FENCED:
-        step_finish(t, ERR_FENCED_PRODUCER, t->reason);
+        step_finish(t, ERR_FENCED_PRODUCER, t->failure.message);
         break;
     case OPEN: /* A commit or abort has left this phase. */
         break;

@@ -42,8 +42,7 @@ struct lease_buffer {
     bool has_opened;
     bool is_stopped;
     bool is_closing;
-    int end_status; /* Not 0 once the receiver has ended. */
-    char end_message[CORE_MESSAGE_SIZE];
+    struct error end; /* Its code is not 0 once the receiver has ended. */
 };
 
 struct lease_buffer *lease_buffer_create(const char *queue, const struct client_settings *settings,
@@ -101,7 +100,7 @@ const char *lease_buffer_queue(const struct lease_buffer *l)
 
 static bool can_take(const struct lease_buffer *l)
 {
-    return !TAILQ_EMPTY(&l->prefetched) || l->is_stopped || l->end_status != 0;
+    return !TAILQ_EMPTY(&l->prefetched) || l->is_stopped || l->end.code != 0;
 }
 
 static void announce(struct lease_buffer *l)
@@ -174,24 +173,22 @@ static const struct flotilla_message *hand_out(struct lease_buffer *l)
 
 /* ---- the application's side ---- */
 
-int lease_buffer_await_open(struct lease_buffer *l, char message[CORE_MESSAGE_SIZE])
+int lease_buffer_await_open(struct lease_buffer *l, struct error *error)
 {
     pthread_mutex_lock(&l->lock);
-    while (!l->has_opened && l->end_status == 0)
+    while (!l->has_opened && l->end.code == 0)
         pthread_cond_wait(&l->changed, &l->lock);
-    int rc = l->has_opened ? 0 : l->end_status;
-    snprintf(message, CORE_MESSAGE_SIZE, "%s", rc != 0 ? l->end_message : "");
+    int rc = l->has_opened ? 0 : error_copy(error, &l->end);
     pthread_mutex_unlock(&l->lock);
     return rc;
 }
 
 int lease_buffer_take(struct lease_buffer *l, int timeout_ms, const struct flotilla_message **out,
-                      char message[CORE_MESSAGE_SIZE])
+                      struct error *error)
 {
     int rc = 0;
 
     *out = NULL;
-    message[0] = '\0';
     pthread_mutex_lock(&l->lock);
     if (!can_take(l) && timeout_ms != 0) {
         struct wait_deadline deadline = wait_deadline_after(timeout_ms);
@@ -201,15 +198,12 @@ int lease_buffer_take(struct lease_buffer *l, int timeout_ms, const struct floti
     if (!TAILQ_EMPTY(&l->prefetched)) {
         *out = hand_out(l);
     } else if (l->is_stopped) {
-        rc = ERR_CLOSED;
-        snprintf(message, CORE_MESSAGE_SIZE, "the receiver of queue '%s' has stopped", l->queue);
-    } else if (l->end_status != 0) {
-        rc = l->end_status;
-        snprintf(message, CORE_MESSAGE_SIZE, "%s", l->end_message);
+        rc = error_set(error, ERR_CLOSED, "the receiver of queue '%s' has stopped", l->queue);
+    } else if (l->end.code != 0) {
+        rc = error_copy(error, &l->end);
     } else {
-        rc = ERR_TIMED_OUT;
-        snprintf(message, CORE_MESSAGE_SIZE, "queue '%s' delivered no message within %d ms", l->queue,
-                 timeout_ms);
+        rc = error_set(error, ERR_TIMED_OUT, "queue '%s' delivered no message within %d ms", l->queue,
+                       timeout_ms);
     }
     pthread_mutex_unlock(&l->lock);
     return rc;
@@ -261,26 +255,23 @@ int lease_buffer_fd(struct lease_buffer *l)
     return fd;
 }
 
-int lease_buffer_flush(struct lease_buffer *l, int timeout_ms, char message[CORE_MESSAGE_SIZE])
+int lease_buffer_flush(struct lease_buffer *l, int timeout_ms, struct error *error)
 {
     struct wait_deadline deadline = wait_deadline_after(timeout_ms);
     int rc = 0;
 
-    message[0] = '\0';
     pthread_mutex_lock(&l->lock);
     uint64_t flush = ++l->flushes_requested;
     l->hooks.wake(l->hooks.data);
-    while (l->flushes_completed < flush && l->end_status == 0 && wait_until(&l->changed, &l->lock, &deadline))
+    while (l->flushes_completed < flush && l->end.code == 0 && wait_until(&l->changed, &l->lock, &deadline))
         continue;
-    if (l->flushes_completed < flush && l->end_status == 0) {
-        rc = ERR_TIMED_OUT;
-        snprintf(message, CORE_MESSAGE_SIZE, "queue '%s' has not committed the settlements after %d ms",
-                 l->queue, timeout_ms);
+    if (l->flushes_completed < flush && l->end.code == 0) {
+        rc = error_set(error, ERR_TIMED_OUT, "queue '%s' has not committed the settlements after %d ms",
+                       l->queue, timeout_ms);
     } else if (l->has_losses) {
-        rc = ERR_LEASE_LOST;
         l->has_losses = false;
-        snprintf(
-            message, CORE_MESSAGE_SIZE,
+        rc = error_set(
+            error, ERR_LEASE_LOST,
             "a lease in queue '%s' timed out or lost its connection, so its message may be delivered again",
             l->queue);
     }
@@ -295,9 +286,9 @@ bool lease_buffer_close(struct lease_buffer *l, int timeout_ms)
     pthread_mutex_lock(&l->lock);
     l->is_closing = true;
     stop(l);
-    while (l->end_status == 0 && wait_until(&l->changed, &l->lock, &deadline))
+    while (l->end.code == 0 && wait_until(&l->changed, &l->lock, &deadline))
         continue;
-    bool has_ended = l->end_status != 0;
+    bool has_ended = l->end.code != 0;
     pthread_mutex_unlock(&l->lock);
     return has_ended;
 }
@@ -457,8 +448,7 @@ void lease_buffer_on_flushed(struct lease_buffer *l, uint64_t flush)
 void lease_buffer_on_ended(struct lease_buffer *l, int status, const char *message)
 {
     pthread_mutex_lock(&l->lock);
-    l->end_status = status;
-    snprintf(l->end_message, sizeof(l->end_message), "%s", message);
+    (void)error_set(&l->end, status, "%s", message);
     announce(l);
     pthread_mutex_unlock(&l->lock);
 }

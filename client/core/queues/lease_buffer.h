@@ -11,6 +11,7 @@
 
 #include "client/core/queues/message.h"
 #include "client/core/queues/queues.h"
+#include "proto/error.h"
 
 /* `queue` is copied, and has at most QUEUE_NAME_MAX bytes. */
 struct lease_buffer *lease_buffer_create(const char *queue, const struct client_settings *settings,
@@ -20,10 +21,10 @@ void lease_buffer_destroy(struct lease_buffer *l);
 const char *lease_buffer_queue(const struct lease_buffer *l);
 
 /* [app] Waits until the receiver has opened, and returns 0, or until it has ended, and returns the reason. */
-int lease_buffer_await_open(struct lease_buffer *l, char message[CORE_MESSAGE_SIZE]);
+int lease_buffer_await_open(struct lease_buffer *l, struct error *error);
 /* [app] Implements flotilla_receive. */
 int lease_buffer_take(struct lease_buffer *l, int timeout_ms, const struct flotilla_message **out,
-                      char message[CORE_MESSAGE_SIZE]);
+                      struct error *error);
 /* [app] Settles a message of lease_buffer_take, and frees it unless the outcome is OUTCOME_EXTEND. Returns 0
  * or ERR_LEASE_LOST. */
 int lease_buffer_settle(const struct flotilla_message *message, enum message_outcome outcome,
@@ -34,7 +35,7 @@ void *lease_buffer_data_of(const struct flotilla_message *message);
  */
 void lease_buffer_stop(struct lease_buffer *l);
 int lease_buffer_fd(struct lease_buffer *l);
-int lease_buffer_flush(struct lease_buffer *l, int timeout_ms, char message[CORE_MESSAGE_SIZE]);
+int lease_buffer_flush(struct lease_buffer *l, int timeout_ms, struct error *error);
 /* [app] Stops the receiver and asks the node to close it. Returns true if that has completed within the
  * timeout. It may be called again. */
 bool lease_buffer_close(struct lease_buffer *l, int timeout_ms);

@@ -27,9 +27,8 @@ struct core_receiver {
     uint64_t open_deadline_ns; /* UINT64_MAX once the receiver has opened for the first time. */
     uint64_t failing_since_ns;
     uint64_t retry_ns;
-    uint64_t heartbeat_ns; /* The time by which an open receiver must send its next QUEUE_SETTLE. */
-    int last_error;        /* The node's reason for rejecting the last attempt to open, or 0. */
-    char last_message[CORE_MESSAGE_SIZE];
+    uint64_t heartbeat_ns;  /* The time by which an open receiver must send its next QUEUE_SETTLE. */
+    struct error rejection; /* Why the node has rejected the last attempt to open. Its code may be 0. */
 
     struct bytes unsent;  /* An array of struct settlement. */
     bool has_uncommitted; /* True if the application has settlements here or at the node, and no flush. */
@@ -106,8 +105,7 @@ static void on_closed_by_node(struct core_receiver *r, const Flotilla__Status *s
     }
     core_log(core, FLOTILLA_LOG_INFO, "msg=\"reopening a receiver\" queue=%s error=%s",
              lease_buffer_queue(r->leases), error_name(status->error));
-    r->last_error = status->error;
-    snprintf(r->last_message, sizeof(r->last_message), "%s", status->message);
+    (void)error_set(&r->rejection, status->error, "%s", status->message);
     if (r->failing_since_ns == 0)
         r->failing_since_ns = core->now;
     r->retry_ns = core->now + core_backoff_ns(core, r->failing_since_ns);
@@ -329,19 +327,17 @@ static void try_open(struct core_receiver *r, uint32_t remaining)
 
 static void give_up_opening(struct core_receiver *r)
 {
-    char why[CORE_MESSAGE_SIZE], message[2 * CORE_MESSAGE_SIZE];
-    int status = r->last_error;
+    struct error error;
 
-    if (status != 0) {
-        snprintf(why, sizeof(why), "%s", r->last_message);
-    } else if (r->state == RECEIVER_OPENING) {
-        status = ERR_TIMED_OUT;
-        snprintf(why, sizeof(why), "its leader does not respond");
-    } else {
-        status = core_describe_unreachable(r->stream.core, why, sizeof(why));
-    }
-    snprintf(message, sizeof(message), "gave up opening queue '%s': %s", lease_buffer_queue(r->leases), why);
-    end(r, status, message);
+    if (r->rejection.code != 0)
+        (void)error_copy(&error, &r->rejection);
+    else if (r->state == RECEIVER_OPENING)
+        (void)error_set(&error, ERR_TIMED_OUT, "its leader does not respond");
+    else
+        (void)core_describe_unreachable(r->stream.core, &error);
+
+    error_wrap(&error, "gave up opening queue '%s'", lease_buffer_queue(r->leases));
+    end(r, error.code, error.message);
 }
 
 /* Runs while the node does not have the receiver open, so no settlement can be pending. */

@@ -38,14 +38,14 @@ static void finish(struct pending_reply *p, int status, const char *message,
 static void on_timeout(struct core *core, struct core_timer *timer)
 {
     struct pending_reply *p = container_of(timer, struct pending_reply, timer);
-    char message[CORE_MESSAGE_SIZE];
+    struct error error;
 
     (void)core;
-    snprintf(message, sizeof(message), "no reply within %llu ms: %s",
-             (unsigned long long)((p->deadline_ns - p->created_ns) / CORE_MS),
-             p->is_confirmed ? "the request was stored; check that a responder receives from its queue"
-                             : "the cluster has not confirmed the request yet");
-    finish(p, ERR_TIMED_OUT, message, NULL);
+    (void)error_set(&error, ERR_TIMED_OUT, "no reply within %llu ms: %s",
+                    (unsigned long long)((p->deadline_ns - p->created_ns) / CORE_MS),
+                    p->is_confirmed ? "the request was stored; check that a responder receives from its queue"
+                                    : "the cluster has not confirmed the request yet");
+    finish(p, error.code, error.message, NULL);
 }
 
 void replies_add(struct replies *replies, struct pending_reply_list *added)

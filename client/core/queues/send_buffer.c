@@ -29,8 +29,7 @@ struct send_buffer {
     uint64_t accepted; /* This count of messages and the next one only grow. */
     uint64_t completed;
     struct bytes headers; /* Space for the record headers of one message. */
-    int failure;          /* The first failure since the last flush of a message without a callback. */
-    char failure_message[CORE_MESSAGE_SIZE];
+    struct error failure; /* The first since the last flush, of a message without a callback. */
 };
 
 struct send_buffer *send_buffer_create(const struct client_settings *settings,
@@ -272,22 +271,21 @@ int send_buffer_add(struct send_buffer *buffer, const struct send_message *m, in
     return ERR_OVERLOADED;
 }
 
-int send_buffer_flush(struct send_buffer *buffer, int timeout_ms, char message[CORE_MESSAGE_SIZE])
+int send_buffer_flush(struct send_buffer *buffer, int timeout_ms, struct error *error)
 {
     struct wait_deadline deadline = wait_deadline_after(timeout_ms);
-    int rc = ERR_TIMED_OUT;
+    int rc;
 
     pthread_mutex_lock(&buffer->lock);
     uint64_t target = buffer->accepted;
     while (buffer->completed < target && wait_until(&buffer->completed_batch, &buffer->lock, &deadline))
         continue;
     if (buffer->completed < target) {
-        snprintf(message, CORE_MESSAGE_SIZE, "%" PRIu64 " messages are not confirmed after %d ms",
-                 target - buffer->completed, timeout_ms);
+        rc = error_set(error, ERR_TIMED_OUT, "%" PRIu64 " messages are not confirmed after %d ms",
+                       target - buffer->completed, timeout_ms);
     } else {
-        rc = buffer->failure;
-        snprintf(message, CORE_MESSAGE_SIZE, "%s", rc != 0 ? buffer->failure_message : "");
-        buffer->failure = 0;
+        rc = buffer->failure.code != 0 ? error_copy(error, &buffer->failure) : 0;
+        error_clear(&buffer->failure);
     }
     pthread_mutex_unlock(&buffer->lock);
     return rc;
@@ -312,10 +310,8 @@ void send_buffer_take(struct send_buffer *buffer, bool takes_partial, struct sen
 void send_buffer_note_failure(struct send_buffer *buffer, int status, const char *message)
 {
     pthread_mutex_lock(&buffer->lock);
-    if (buffer->failure == 0) {
-        buffer->failure = status;
-        snprintf(buffer->failure_message, sizeof(buffer->failure_message), "%s", message);
-    }
+    if (buffer->failure.code == 0)
+        (void)error_set(&buffer->failure, status, "%s", message);
     pthread_mutex_unlock(&buffer->lock);
 }
 

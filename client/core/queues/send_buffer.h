@@ -9,6 +9,7 @@
 #include "client/core/base/state.h"
 #include "client/core/queues/queues.h"
 #include "proto/batch.h"
+#include "proto/error.h"
 #include "proto/schema/client_queues.pb-c.h"
 
 /* One message to send. The send buffer copies everything that it points to, except `data` and `opaque`. */
@@ -83,7 +84,7 @@ void send_buffer_destroy(struct send_buffer *buffer);
 int send_buffer_add(struct send_buffer *buffer, const struct send_message *message, int64_t block_ms,
                     const char **reason);
 /* [app] Implements flotilla_sender_flush. */
-int send_buffer_flush(struct send_buffer *buffer, int timeout_ms, char message[CORE_MESSAGE_SIZE]);
+int send_buffer_flush(struct send_buffer *buffer, int timeout_ms, struct error *error);
 
 /* [io] Moves the full batches to the end of `batches`, and with `takes_partial` also the batch that is being
  * filled. Moves all new requests to the end of `replies`. */

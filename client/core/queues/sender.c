@@ -303,16 +303,16 @@ static void expire_oldest(struct core_sender *s)
 {
     struct send_batch *b = TAILQ_FIRST(&s->batches);
     const struct core_endpoint *e = s->stream.endpoint;
-    char why[CORE_MESSAGE_SIZE], message[2 * CORE_MESSAGE_SIZE];
+    struct error error;
 
-    int status = ERR_TIMED_OUT;
     if (e != NULL)
-        snprintf(why, sizeof(why), "%s:%u has not confirmed it; check that the queue has a leader", e->host,
-                 e->port);
+        (void)error_set(&error, ERR_TIMED_OUT,
+                        "%s:%u has not confirmed it; check that the queue has a leader", e->host, e->port);
     else
-        status = core_describe_unreachable(s->stream.core, why, sizeof(why));
-    snprintf(message, sizeof(message), "gave up on the message after %u ms: %s", s->timeout_ms, why);
-    fail_batch(s, b, b->is_unknown ? ERR_TIMED_OUT : status, message);
+        (void)core_describe_unreachable(s->stream.core, &error);
+    error_wrap(&error, "gave up on the message after %u ms", s->timeout_ms);
+
+    fail_batch(s, b, b->is_unknown ? ERR_TIMED_OUT : error.code, error.message);
     report_responses(s);
 }
 

@@ -231,7 +231,7 @@ static uint32_t replica_spread(struct bench_cluster *b)
     json_t *cluster, *node;
     size_t count;
     uint32_t lowest = UINT32_MAX, highest = 0, total = 0;
-    if (cli_cluster_status(b->client, 2000, &cluster, NULL, 0) != 0) {
+    if (cli_cluster_status(b->client, 2000, &cluster, NULL) != 0) {
         return UINT32_MAX;
     }
     json_array_foreach(cli_member(cluster, "nodes"), count, node)

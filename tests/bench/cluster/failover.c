@@ -109,8 +109,12 @@ static unsigned settled_leader(struct bench_cluster *b, const char *topic)
 
 static bool drain(struct bench_cluster *b, unsigned node, bool on)
 {
-    return cli_client_call(b->client, on ? "drainNode" : "undrainNode", json_pack("{si}", "node", (int)node),
-                           false, RECOVER_TIMEOUT_MS, NULL, b->local.error, sizeof(b->local.error)) == 0;
+    struct error error;
+    if (cli_client_call(b->client, on ? "drainNode" : "undrainNode", json_pack("{si}", "node", (int)node),
+                        false, RECOVER_TIMEOUT_MS, NULL, &error) == 0)
+        return true;
+    snprintf(b->local.error, sizeof(b->local.error), "%s", error_describe(&error));
+    return false;
 }
 
 static bool inject_fault(struct bench_cluster *b, struct probe *p, enum bench_fault fault, unsigned leader)

@@ -56,12 +56,13 @@ static bool produce(struct bench_cluster *b, struct bench_load load, struct benc
 static bool time_trace(struct bench_cluster *b, uint64_t record, struct samples *times)
 {
     json_t *trace;
-    char id[BENCH_ID_SIZE], error[512];
+    char id[BENCH_ID_SIZE];
+    struct error error;
     bench_record_id(record, id);
     uint64_t start_ns = cli_now_ns();
     if (cli_client_call(b->client, "getTrace", json_pack("{ss%}", "id", id, sizeof(id)), false, TIMEOUT_MS,
-                        &trace, error, sizeof(error)) != 0) {
-        cli_error(b->command, "cannot trace: %s", error);
+                        &trace, &error) != 0) {
+        cli_error(b->command, "cannot trace: %s", error.message);
         return false;
     }
     samples_add(times, cli_now_ns() - start_ns);

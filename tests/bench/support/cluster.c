@@ -63,7 +63,7 @@ static void delete_groups(struct bench_cluster *b, const json_t *groups, const c
         const char *name = cli_member_text(json_array_get(groups, i), "name");
         if (strncmp(name, topic, strlen(topic)) == 0) {
             cli_client_call(b->client, "deleteGroup", json_pack("{ss}", "group", name), false,
-                            (int)b->target.timeout_ms, NULL, NULL, 0);
+                            (int)b->target.timeout_ms, NULL, NULL);
         }
     }
 }
@@ -74,7 +74,7 @@ static void delete_objects(struct bench_cluster *b)
     json_t *groups = NULL;
     int timeout_ms = (int)b->target.timeout_ms;
     if (b->object_count > 0) {
-        group_list_fetch(b->client, false, timeout_ms, &groups, NULL, 0);
+        group_list_fetch(b->client, false, timeout_ms, &groups, NULL);
     }
     for (size_t i = 0; i < b->object_count; i++) {
         const struct bench_object *o = &b->objects[i];
@@ -235,7 +235,7 @@ bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync)
     uint64_t deadline = cli_now_ns() + RESTART_TIMEOUT_MS * 1000000ull;
     while (cli_now_ns() < deadline) {
         json_t *cluster;
-        cli_cluster_status(b->client, 1000, &cluster, NULL, 0);
+        cli_cluster_status(b->client, 1000, &cluster, NULL);
         int64_t behind = cli_member_integer(cluster, "under_replicated");
         bool done = cli_member_integer(cluster, "leaderless") == 0 && (in_sync ? behind == 0 : behind > 0);
         json_decref(cluster);

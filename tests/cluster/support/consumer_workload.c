@@ -226,7 +226,7 @@ static bool is_stable(struct consumer_workload *c, unsigned members)
     json_t *group, *row;
     size_t assigned = 0;
     if (cli_client_call(c->client, "getGroup", json_pack("{ss sb}", "group", c->group, "skip_lag", true),
-                        false, DESCRIBE_TIMEOUT_MS, &group, NULL, 0) != 0) {
+                        false, DESCRIBE_TIMEOUT_MS, &group, NULL) != 0) {
         return false;
     }
     for (size_t i = 0; (row = json_array_get(cli_member(group, "partitions"), i)) != NULL; i++) {

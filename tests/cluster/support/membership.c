@@ -27,15 +27,15 @@ static void await_command(struct scenario *s, FILE *output, const char *line)
 {
     int64_t previous = INT64_MAX;
     while (poll(&(struct pollfd){.fd = fileno(output)}, 1, PROGRESS_INTERVAL_MS) == 0) {
-        char error[256] = "";
+        struct error error = {0};
         json_t *report;
         int status = cli_client_call(s->client, "getMoves", json_object(), false, PROGRESS_INTERVAL_MS,
-                                     &report, error, sizeof(error));
+                                     &report, &error);
         int64_t remaining =
             cli_member_integer(report, "moving.count") + cli_member_integer(report, "queued.count");
         if (status != 0 || remaining >= previous)
             fail_msg("%s makes no progress; the nodes' logs are in %s:\n%s", line, s->cluster.directory,
-                     status != 0 ? error : json_dumps(report, 0));
+                     status != 0 ? error.message : json_dumps(report, 0));
         previous = remaining;
         json_decref(report);
     }
@@ -110,7 +110,7 @@ static bool is_reported_down(void *data)
     const struct lost_node *lost = data;
     json_t *cluster, *node;
     size_t i;
-    cli_cluster_status(lost->scenario->client, 2000, &cluster, NULL, 0);
+    cli_cluster_status(lost->scenario->client, 2000, &cluster, NULL);
     bool is_down = cli_member_integer(cluster, "controller") > 0;
     json_array_foreach(cli_member(cluster, "nodes"), i, node) is_down &=
         cli_member_integer(node, "id") != lost->node || !cli_member_is_true(node, "alive");

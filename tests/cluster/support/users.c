@@ -9,11 +9,18 @@
 
 enum { TIMEOUT_MS = 60000, RANDOM_BYTES = 18 };
 
+static bool fail_with(struct local_cluster *cluster, const struct error *error)
+{
+    snprintf(cluster->error, sizeof(cluster->error), "%s", error_describe(error));
+    return false;
+}
+
 static bool call(struct local_cluster *cluster, struct flotilla_client *admin, const char *operation,
                  json_t *arguments)
 {
-    return cli_client_call(admin, operation, arguments, false, TIMEOUT_MS, NULL, cluster->error,
-                           sizeof(cluster->error)) == 0;
+    struct error error;
+    return cli_client_call(admin, operation, arguments, false, TIMEOUT_MS, NULL, &error) == 0 ||
+           fail_with(cluster, &error);
 }
 
 bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
@@ -46,9 +53,10 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     snprintf(profile->user, sizeof(profile->user), "%s", name);
     snprintf(file, sizeof(file), "%s.password", name);
     local_security_path(cluster, file, profile->password_file, sizeof(profile->password_file));
+    struct error error;
     ok =
         ok &&
-        client_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
+        (client_write_private_file(profile->password_file, password, &error) || fail_with(cluster, &error)) &&
         call(cluster, admin, "createUser", json_pack("{ss ss}", "name", name, "password", password));
     if (ok && topic_prefix != NULL) {
         ok = user_allow(cluster, admin, name, ACL_READ, ACL_TOPIC, topic_prefix) &&

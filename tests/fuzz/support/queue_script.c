@@ -121,15 +121,15 @@ void queue_script_receive(struct queue_script *q, uint8_t choice)
 {
     const struct flotilla_message **slot = &q->held[choice % HELD_MAX];
     enum message_outcome outcome = OUTCOME_DONE + choice / HELD_MAX % OUTCOME_EXTEND;
-    char text[CORE_MESSAGE_SIZE];
+
     if (choice == UINT8_MAX) {
         lease_buffer_close(q->leases, 0);
     } else if (choice >= 240) {
-        lease_buffer_flush(q->leases, 0, text);
+        lease_buffer_flush(q->leases, 0, NULL);
     } else if (*slot != NULL) {
         lease_buffer_settle(*slot, outcome, -1, outcome == OUTCOME_DEAD ? "error" : NULL);
         *slot = outcome == OUTCOME_EXTEND ? *slot : NULL;
-    } else if (lease_buffer_take(q->leases, 0, slot, text) == 0) {
+    } else if (lease_buffer_take(q->leases, 0, slot, NULL) == 0) {
         touch(*slot);
     }
 }

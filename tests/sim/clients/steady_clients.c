@@ -1,5 +1,6 @@
 /* There are as many queues and partitions as nodes, so that every node leads some. Each writer uses them in
  * turn, and continues only after a success. A pause of any of them is therefore a pause of the writer. */
+#include "tests/sim/clients/steady_clients.h"
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/api/call.h"
@@ -10,7 +11,6 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/pauses.h"
-#include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/unit/monitoring_of.h"
 
@@ -169,9 +169,8 @@ static void on_iteration_end(void *data)
     struct steady_clients *s = data;
     struct steady_queue *end = s->queues + s->cluster->count;
     const struct flotilla_message *message;
-    char error[CORE_MESSAGE_SIZE];
     for (struct steady_queue *q = s->queues; q < end; q++) {
-        while (lease_buffer_take(q->leases, 0, &message, error) == 0) {
+        while (lease_buffer_take(q->leases, 0, &message, NULL) == 0) {
             pauses_progress(pauses_of(s), CLIENT_NATIVE_RECEIVER, "of %s", q->name);
             lease_buffer_settle(message, OUTCOME_DONE, FLOTILLA_QUEUE_DEFAULT, NULL);
         }

@@ -103,10 +103,9 @@ static void finish_due_jobs(struct worker *w)
 /* Returns 0, or the error with which the receiver has ended. */
 static int work(struct worker *w)
 {
-    char text[CORE_MESSAGE_SIZE];
     const struct flotilla_message *message;
     for (finish_due_jobs(w); w->job_count < w->job_limit; finish_due_jobs(w)) {
-        int status = lease_buffer_take(w->leases, 0, &message, text);
+        int status = lease_buffer_take(w->leases, 0, &message, NULL);
         if (status != 0)
             return status == ERR_TIMED_OUT ? 0 : status;
         struct receipt receipt = receipt_of(message);

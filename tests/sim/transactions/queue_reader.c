@@ -61,12 +61,12 @@ static void on_timer(struct env_timer *timer)
 static void on_iteration_end(void *data)
 {
     struct queue_reader *r = data;
-    char text[CORE_MESSAGE_SIZE];
+    struct error error;
     const struct flotilla_message *m;
     int status;
     if (r->leases == NULL)
         return;
-    while ((status = lease_buffer_take(r->leases, 0, &m, text)) == 0) {
+    while ((status = lease_buffer_take(r->leases, 0, &m, &error)) == 0) {
         txn_history_queued(
             r->history, m->partition,
             &(struct record){.offset = m->offset, .value = m->body, .value_size = m->body_size});
@@ -78,7 +78,8 @@ static void on_iteration_end(void *data)
         return;
     }
     if (status != ERR_TIMED_OUT)
-        history_fail(r->history->history, "the receiver of the attached queue has ended: %s", text);
+        history_fail(r->history->history, "the receiver of the attached queue has ended: %s",
+                     error_describe(&error));
     if (r->is_woken) {
         r->is_woken = false;
         core_receiver_wake(r->receiver);

@@ -147,8 +147,7 @@ int network_produce(struct network *n, int32_t partition, int number)
         .value = value,
         .value_size = (size_t)sprintf(value, "%d", number),
         .opaque = (void *)(intptr_t)number,
-        .error = n->produce_error,
-        .error_size = sizeof(n->produce_error),
+        .error = &n->produce_error,
     };
 
     return accumulator_append(n->accumulator, &record);

@@ -39,7 +39,7 @@ struct network {
     uint8_t random;
 
     struct accumulator *accumulator;
-    char produce_error[600]; /* The message of the last failure of network_produce. */
+    struct error produce_error; /* The last failure of network_produce. */
     struct core_producer *producer;
     bool producer_woken;
     struct inbox *inbox;

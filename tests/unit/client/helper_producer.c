@@ -62,7 +62,7 @@ void producer_send(struct producer *p, int number)
     int rc = network_produce(&p->n, 0, number);
 
     if (rc != 0)
-        fail_msg("record %d: %d %s", number, rc, p->n.produce_error);
+        fail_msg("record %d: %d %s", number, rc, p->n.produce_error.message);
 }
 
 void producer_send_range(struct producer *p, int first, int end)

@@ -221,7 +221,7 @@ static bool find_stale(struct kafka_migration *k, const char *group, struct grou
             kafka_call(k, "deleteGroup",
                        json_pack("{so ss}", "group", cli_json_text(group), "topic", t->name), NULL) != 0)
             return kafka_fail(&k->error, "cannot delete the offsets of group %s that Kafka has deleted: %s",
-                              group, k->m->target.error);
+                              group, k->m->target.error.message);
     }
     return true;
 }

@@ -58,7 +58,7 @@ void kafka_note(struct kafka_migration *k, enum migrate_finding finding, const c
 static int note_call(struct kafka_migration *k, int rc)
 {
     if (rc != 0)
-        kafka_fail(&k->error, "%s", k->m->target.error);
+        kafka_fail(&k->error, "%s", k->m->target.error.message);
     return rc;
 }
 

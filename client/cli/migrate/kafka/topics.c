@@ -157,7 +157,7 @@ static bool create(struct kafka_migration *k, struct moving_topic *t)
         json_pack("{ss sI so}", "name", t->name, "partitions", (json_int_t)t->count, "settings", settings),
         NULL);
     if (rc != 0 && rc != ERR_TOPIC_EXISTS) { /* Another tool may have been faster. */
-        kafka_fail(&k->error, "cannot create topic %s: %s", t->name, k->m->target.error);
+        kafka_fail(&k->error, "cannot create topic %s: %s", t->name, k->m->target.error.message);
         k->error.is_permanent = error_class_of(rc) == ERROR_BAD_ARGUMENT;
         return false;
     }

@@ -279,7 +279,7 @@ static bool save(struct inspection *n, struct cutover_journal *journal, const st
     if (cutover_journal_put(journal, queue_key_of(n->queue, key), progress) == 0)
         return true;
     snprintf(n->source->error, sizeof(n->source->error), "cannot record the progress: %.400s",
-             journal->target->error);
+             journal->target->error.message);
     return false;
 }
 

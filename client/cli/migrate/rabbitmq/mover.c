@@ -98,7 +98,7 @@ static bool check_target(struct mover *v, int rc)
         return true;
     v->target_error = rc;
     v->is_stopped = true;
-    return note_problem(v, "%s", v->m->target.error);
+    return note_problem(v, "%s", v->m->target.error.message);
 }
 
 static bool save(struct mover *v)
@@ -634,7 +634,7 @@ static int run_passes(struct mover *v)
     run_pass(v, true);
     cli_progress_end(&v->m->progress);
     if (v->target_error != 0)
-        return cli_failed(v->m->command, &v->m->target.target, v->target_error, v->m->target.error);
+        return cli_failed(v->m->command, &v->m->target.target, v->target_error, v->m->target.error.message);
     if (v->source.is_lost)
         return migrate_fail(v->m, "%s", v->source.error);
     return interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;

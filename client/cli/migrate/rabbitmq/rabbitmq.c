@@ -30,7 +30,7 @@ struct sides {
 
 static int target_status(struct migration *m, int rc)
 {
-    return rc == 0 ? CLI_OK : cli_failed(m->command, &m->target.target, rc, m->target.error);
+    return rc == 0 ? CLI_OK : cli_failed(m->command, &m->target.target, rc, m->target.error.message);
 }
 
 static int read_target(struct sides *s)

@@ -101,14 +101,14 @@ static void load_state(struct pipe_instance *p, struct aggregator *aggregator, i
         pipe_should_repeat(p, flotilla_offset_list(p->client, p->state_topic, partition, FLOTILLA_OFFSET_END,
                                                    p->timeout_ms, &end, PIPE_ERROR(p))))
         continue;
-    if (p->status != 0 || end == 0)
+    if (p->error.code != 0 || end == 0)
         return;
     struct flotilla_consumer *reader = NULL;
     struct flotilla_options *options = pipe_options("isolation", "read-committed", NULL);
     if (pipe_check(p, flotilla_consumer_create(&reader, p->client, options, PIPE_ERROR(p))))
         pipe_check(p, flotilla_consumer_subscribe(reader, p->state_topic, partition, FLOTILLA_START_BEGINNING,
                                                   0, PIPE_ERROR(p)));
-    while (p->status == 0 && flotilla_consumer_position(reader, p->state_topic, partition) < end) {
+    while (p->error.code == 0 && flotilla_consumer_position(reader, p->state_topic, partition) < end) {
         struct flotilla_batch *batch;
         int status = flotilla_consumer_poll(reader, RESTORE_POLL_MS, &batch, PIPE_ERROR(p));
         if (status != FLOTILLA_ERR_TIMED_OUT && pipe_check(p, status))
@@ -128,7 +128,7 @@ static void restore(struct pipe_aggregation *a, int32_t partition)
     struct aggregator_sink sink = {.data = a, .store = on_store, .emit = on_emit, .reject = on_reject};
     struct aggregator *aggregator = aggregator_create(&p->plan->aggregate, &sink);
     load_state(p, aggregator, partition);
-    if (p->status == 0)
+    if (p->error.code == 0)
         a->shards[partition].aggregator = aggregator;
     else
         aggregator_destroy(aggregator);
@@ -198,11 +198,11 @@ enum pipe_outcome pipe_aggregation_transact(struct pipe_aggregation *a)
     if (!pipe_stage_begin(&a->stage))
         return PIPE_FAILED;
     /* The transaction's timeout starts with its first write, so these restores may take any time. */
-    for (int32_t i = 0; i < count && p->status == 0; i++)
+    for (int32_t i = 0; i < count && p->error.code == 0; i++)
         if (needs_restore(&a->shards[i]) &&
             flotilla_consumer_position(a->stage.source.consumer, p->parts_topic, i) >= 0)
             restore(a, i);
-    while (pipe_stage_next(&a->stage, &a->input) && p->status == 0)
+    while (pipe_stage_next(&a->stage, &a->input) && p->error.code == 0)
         apply_input(a);
     for (int32_t i = 0; i < count; i++)
         if (!a->shards[i].awaits_tick)

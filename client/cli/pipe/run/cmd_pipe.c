@@ -79,7 +79,7 @@ static void wait_for_input(const struct runner *r)
 
 static void move_messages(struct runner *r)
 {
-    while (r->pipe.status == 0 && interrupt_count() == 0) {
+    while (r->pipe.error.code == 0 && interrupt_count() == 0) {
         bool is_idle = transact(&r->first) == PIPE_IDLE;
         if (r->second != NULL && pipe_aggregation_transact(r->second) != PIPE_IDLE)
             is_idle = false;
@@ -101,7 +101,7 @@ static void run_stages(struct runner *r)
     if (p->plan->final_steps != NULL)
         r->second = pipe_aggregation_create(p);
     pipe_source_open(&r->first.source, p, p->plan->from, p->group, NULL, NULL);
-    if (p->status == 0)
+    if (p->error.code == 0)
         move_messages(r);
     pipe_stage_close(&r->first);
     pipe_aggregation_destroy(r->second);
@@ -125,17 +125,17 @@ static int run_plan(const struct cli_command *self, struct cli_target *target, s
     if (p->client == NULL)
         return CLI_USAGE;
     pipe_prepare(p);
-    if (p->status == 0)
+    if (p->error.code == 0)
         run_stages(&r);
     free(p->limits);
     flotilla_client_destroy(p->client);
-    if (p->status == 0 || (p->status == ERR_INTERRUPTED && interrupt_count() > 0))
+    if (p->error.code == 0 || (p->error.code == ERR_INTERRUPTED && interrupt_count() > 0))
         return CLI_OK;
 
     add_object(&plan->from);
     for (size_t i = 0; i < plan->destination_count; i++)
         add_object(&plan->destinations[i]);
-    return cli_failed(self, target, p->status, p->error);
+    return cli_failed(self, target, p->error.code, p->error.message);
 }
 
 /* Only a file that names schemas, or input in which values can be encoded, has a use for the cluster. */
@@ -146,7 +146,7 @@ static int try_plan(const struct cli_command *self, struct cli_session *s, struc
         s->client = cli_connect(self, &s->target, NULL);
         if (s->client == NULL)
             return CLI_USAGE;
-        int result = pipe_plan_bind(plan, s->client, session_timeout(s), CLI_ERROR(*s));
+        int result = pipe_plan_bind(plan, s->client, session_timeout(s), &s->error);
         if (result != 0)
             return cli_end(self, s, result);
     }

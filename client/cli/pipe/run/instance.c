@@ -11,19 +11,18 @@ enum { REPEAT_PAUSE_MS = 100 };
 
 void pipe_fail(struct pipe_instance *p, int status, const char *format, ...)
 {
-    if (p->status != 0)
+    if (p->error.code != 0)
         return;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(p->error, sizeof(p->error), format, arguments);
+    (void)error_vset(&p->error, status, format, arguments);
     va_end(arguments);
-    p->status = status;
 }
 
 bool pipe_check(struct pipe_instance *p, int status)
 {
     if (status != 0)
-        pipe_fail(p, status, "%s", p->call_error);
+        pipe_fail(p, status, "%s", p->call_error.message);
     return status == 0;
 }
 
@@ -38,7 +37,7 @@ bool pipe_error_is_transient(int status)
 static bool is_superseded(const struct pipe_instance *p)
 {
     json_t *self = NULL;
-    cli_client_call(p->client, "whoami", json_object(), false, p->timeout_ms, &self, NULL, 0);
+    cli_client_call(p->client, "whoami", json_object(), false, p->timeout_ms, &self, NULL);
     const char *mode = json_string_value(json_object_get(self, "cluster_mode"));
     bool result = mode != NULL && strcmp(mode, "superseded") == 0;
     json_decref(self);
@@ -57,7 +56,7 @@ bool pipe_should_repeat(struct pipe_instance *p, int status)
         pipe_check(p, status);
         return false;
     }
-    cli_obstacle_note(&p->obstacle, &p->progress, p->call_error);
+    cli_obstacle_note(&p->obstacle, &p->progress, p->call_error.message);
     cli_sleep_ms(REPEAT_PAUSE_MS);
     return true;
 }

@@ -5,6 +5,7 @@
 #ifndef CLI_PIPE_RUN_INSTANCE_H
 #define CLI_PIPE_RUN_INSTANCE_H
 
+#include "client/cli/base/library_error.h"
 #include "client/cli/pipe/plan.h"
 #include "client/cli/util/progress.h"
 
@@ -39,13 +40,12 @@ struct pipe_instance {
     struct cli_obstacle obstacle;
     bool has_moved_groups; /* A restore has found a group in a partition that no longer gets its parts. */
 
-    int status; /* The first error, which `error` explains. */
-    char error[2 * PIPE_ERROR_SIZE];
-    char call_error[PIPE_ERROR_SIZE]; /* The message of the latest call of the library. */
+    struct error error;      /* The first one. */
+    struct error call_error; /* Explains the status of the latest call of the library. */
 };
 
 /* Expands to the last two arguments of a library call whose result goes to one of the functions below. */
-#define PIPE_ERROR(p) (p)->call_error, sizeof((p)->call_error)
+#define PIPE_ERROR(p) LIBRARY_ERROR(&(p)->call_error)
 
 /* Records an error, unless one is recorded already. */
 void pipe_fail(struct pipe_instance *p, int status, const char *format, ...)

@@ -22,7 +22,7 @@ static int describe_topic(struct pipe_instance *p, const char *name, struct desc
     const struct flotilla_topic_info *topic;
     int status = flotilla_topic_describe(p->client, name, p->timeout_ms, &topic, PIPE_ERROR(p));
     if (status == FLOTILLA_ERR_TOPIC_DENIED)
-        snprintf(p->call_error, sizeof(p->call_error), "not authorized to describe the topic %s", name);
+        (void)error_set(&p->call_error, status, "not authorized to describe the topic %s", name);
     if (status != 0)
         return status;
     out->partitions = topic->partition_count;
@@ -59,7 +59,7 @@ static int describe(struct pipe_instance *p, const struct pipe_endpoint *e, stru
 static struct pipe_limits check_destination(struct pipe_instance *p, const struct pipe_endpoint *to)
 {
     struct description d = {0};
-    while (p->status == 0 && pipe_should_repeat(p, describe(p, to, &d)))
+    while (p->error.code == 0 && pipe_should_repeat(p, describe(p, to, &d)))
         continue;
     size_t batch_bytes = d.limits.max_bytes;
     if (batch_bytes > 0 && batch_bytes < p->batch_bytes)
@@ -87,7 +87,7 @@ static int ensure_topic(struct pipe_instance *p, const char *name, size_t partit
                                                       .settings = config, .setting_count = config_count);
     status = flotilla_topic_create(p->client, &definition, p->timeout_ms, PIPE_ERROR(p));
     if (status == FLOTILLA_ERR_TOPIC_DENIED)
-        snprintf(p->call_error, sizeof(p->call_error), "not authorized to create the topic %s", name);
+        (void)error_set(&p->call_error, status, "not authorized to create the topic %s", name);
     if (status == 0 || status == FLOTILLA_ERR_TOPIC_EXISTS)
         status = describe_topic(p, name, out);
     /* A node may not know yet of a topic that another instance has just created. */
@@ -176,13 +176,13 @@ void pipe_prepare(struct pipe_instance *p)
     } else {
         pipe_check(p, status);
     }
-    while (p->status == 0 &&
-           pipe_should_repeat(p, pipe_plan_bind(p->plan, p->client, p->timeout_ms, PIPE_ERROR(p))))
+    while (p->error.code == 0 &&
+           pipe_should_repeat(p, pipe_plan_bind(p->plan, p->client, p->timeout_ms, &p->call_error)))
         continue;
     for (size_t i = 0; i < plan->destination_count; i++)
         p->limits[i] = check_destination(p, &plan->destinations[i]);
     if (plan->dead_letter.kind == PIPE_TOPIC)
         check_destination(p, &plan->dead_letter);
-    while (p->status == 0 && pipe_should_repeat(p, create_missing(p, source.partitions)))
+    while (p->error.code == 0 && pipe_should_repeat(p, create_missing(p, source.partitions)))
         continue;
 }

@@ -30,7 +30,7 @@ static void topic_open(struct pipe_source *s, const char *group, flotilla_rebala
 
 static bool topic_next(struct pipe_source *s, int wait_ms, struct pipe_input *input)
 {
-    while (s->pipe->status == 0) {
+    while (s->pipe->error.code == 0) {
         if (s->batch == NULL && wait_ms != PIPE_REST_OF_BATCH) {
             int status = flotilla_consumer_poll(s->consumer, wait_ms, &s->batch, PIPE_ERROR(s->pipe));
             if (status != FLOTILLA_ERR_TIMED_OUT)
@@ -80,14 +80,14 @@ static void queue_open(struct pipe_source *s)
     while (pipe_should_repeat(p, flotilla_receiver_create(&s->receiver, p->client, s->from.name, options,
                                                           p->timeout_ms, PIPE_ERROR(p))))
         continue;
-    if (p->status == 0)
+    if (p->error.code == 0)
         s->fd = flotilla_receiver_fd(s->receiver, NULL, 0);
     flotilla_options_destroy(options);
 }
 
 static bool queue_next(struct pipe_source *s, int wait_ms, struct pipe_input *input)
 {
-    if (s->pipe->status != 0 || wait_ms == PIPE_REST_OF_BATCH || s->taken == PIPE_HELD_MAX)
+    if (s->pipe->error.code != 0 || wait_ms == PIPE_REST_OF_BATCH || s->taken == PIPE_HELD_MAX)
         return false;
     if (s->taken == s->held_count) {
         int status = flotilla_receive(s->receiver, wait_ms, &s->held[s->held_count], PIPE_ERROR(s->pipe));
@@ -132,7 +132,7 @@ void pipe_source_open(struct pipe_source *s, struct pipe_instance *p, struct pip
                       const char *group, flotilla_rebalance_cb cb, void *data)
 {
     *s = (struct pipe_source){.pipe = p, .from = from, .fd = -1};
-    if (p->status != 0)
+    if (p->error.code != 0)
         return;
     if (from.kind == PIPE_TOPIC)
         topic_open(s, group, cb, data);

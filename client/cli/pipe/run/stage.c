@@ -148,18 +148,19 @@ static void write_outputs(struct pipe_stage *s, const struct pipe_result *r)
 static void write_outputs_carefully(struct pipe_stage *s, const struct pipe_result *r, const char *id)
 {
     pipe_writer_flush(&s->writer); /* An earlier dead letter or state record is not this message's fault. */
-    if (s->pipe->status != 0)
+    if (s->pipe->error.code != 0)
         return;
     write_outputs(s, r);
     pipe_writer_flush(&s->writer);
     s->has_found_rejection = s->writer.is_rejected;
     if (s->has_found_rejection)
-        json_object_set_new(s->rejections, id, cli_json_text(s->pipe->error));
+        json_object_set_new(s->rejections, id, cli_json_text(s->pipe->error.message));
 }
 
 void pipe_stage_process(struct pipe_stage *s, const struct pipe_message *m, const char *origin)
 {
-    if (s->pipe->status != 0) /* One tick can end many aggregates, and each would wait for the registry. */
+    if (s->pipe->error.code !=
+        0) /* One tick can end many aggregates, and each would wait for the registry. */
         return;
     char id[MESSAGE_ID_SIZE] = "";
     if (s->writer.is_careful || json_object_size(s->rejections) > 0)
@@ -194,7 +195,7 @@ bool pipe_stage_begin(struct pipe_stage *s)
     s->inputs = 0;
     s->has_found_rejection = false;
     json_array_clear(s->handled);
-    return s->pipe->status == 0;
+    return s->pipe->error.code == 0;
 }
 
 bool pipe_stage_next(struct pipe_stage *s, struct pipe_input *input)
@@ -235,13 +236,13 @@ static void recover(struct pipe_stage *s)
         return;
     }
     /* After a signal, a transient error may be a commit whose outcome is unknown. */
-    bool is_transient = pipe_may_repeat(p, p->status);
-    if (!is_rejected && !is_transient && p->status != FLOTILLA_ERR_TRANSACTION_FAILED)
+    bool is_transient = pipe_may_repeat(p, p->error.code);
+    if (!is_rejected && !is_transient && p->error.code != FLOTILLA_ERR_TRANSACTION_FAILED)
         return;
     if (!s->has_found_rejection)
-        cli_error(p->command, "repeating a transaction: %s", p->error);
+        cli_error(p->command, "repeating a transaction: %s", p->error.message);
     /* A queue may never have space for all outputs of a transaction at once. */
-    if ((is_rejected || p->status == FLOTILLA_ERR_QUEUE_FULL) && !s->writer.is_careful)
+    if ((is_rejected || p->error.code == FLOTILLA_ERR_QUEUE_FULL) && !s->writer.is_careful)
         s->careful_inputs = s->inputs + 1;
     s->aborts++;
     pipe_writer_abort(&s->writer);
@@ -255,7 +256,7 @@ enum pipe_outcome pipe_stage_end(struct pipe_stage *s)
     struct pipe_instance *p = s->pipe;
     pipe_source_stop(&s->source);
     pipe_writer_commit(&s->writer);
-    if (p->status != 0) {
+    if (p->error.code != 0) {
         p->counters = s->counters_at_begin;
         recover(s);
         return PIPE_FAILED;

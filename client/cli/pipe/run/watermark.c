@@ -87,7 +87,7 @@ static int advance_in_queue(struct pipe_watermark *w, struct pipe_instance *p)
 
 void pipe_watermark_advance(struct pipe_watermark *w, struct pipe_instance *p)
 {
-    if (p->status != 0 || cli_now_ns() < w->next_query_ns)
+    if (p->error.code != 0 || cli_now_ns() < w->next_query_ns)
         return;
     int status = p->plan->from.kind == PIPE_TOPIC ? advance_in_topic(w, p) : advance_in_queue(w, p);
     if (!pipe_error_is_transient(status))

@@ -17,18 +17,18 @@ static bool is_about_content(int status)
 /* Records the result of a write. A failed transaction is recorded as its cause, if that is permanent. */
 static void check_write(struct pipe_writer *w, int status)
 {
-    if (status == 0 || w->pipe->status != 0)
+    if (status == 0 || w->pipe->error.code != 0)
         return;
     int cause = flotilla_transaction_permanent_error(w->producer, NULL, 0);
     pipe_check(w->pipe, status == FLOTILLA_ERR_TRANSACTION_FAILED && cause != 0 ? cause : status);
-    w->is_rejected = is_about_content(w->pipe->status);
+    w->is_rejected = is_about_content(w->pipe->error.code);
 }
 
 static void on_delivery(void *data, const struct flotilla_delivery *delivery)
 {
     struct pipe_writer *w = data;
     /* Any other failure also fails the commit, which tells whether it is permanent. */
-    if (w->pipe->status == 0 && is_about_content(delivery->status)) {
+    if (w->pipe->error.code == 0 && is_about_content(delivery->status)) {
         pipe_fail(w->pipe, delivery->status, "%s", delivery->message);
         w->is_rejected = true;
     }
@@ -62,15 +62,16 @@ void pipe_writer_close(struct pipe_writer *w)
 void pipe_writer_begin(struct pipe_writer *w, struct flotilla_consumer *consumer)
 {
     struct pipe_instance *p = w->pipe;
-    while (p->status == 0 && pipe_should_repeat(p, flotilla_transaction_begin(w->producer, consumer,
-                                                                              p->timeout_ms, PIPE_ERROR(p))))
+    while (p->error.code == 0 &&
+           pipe_should_repeat(
+               p, flotilla_transaction_begin(w->producer, consumer, p->timeout_ms, PIPE_ERROR(p))))
         continue;
 }
 
 void pipe_writer_produce(struct pipe_writer *w, const char *topic, int32_t partition,
                          const struct pipe_message *m)
 {
-    if (w->pipe->status != 0)
+    if (w->pipe->error.code != 0)
         return;
     struct flotilla_new_record outgoing =
         FLOTILLA_NEW_RECORD(.timestamp_ms = m->timestamp_ms != 0 ? m->timestamp_ms : FLOTILLA_TIMESTAMP_ZERO,
@@ -99,7 +100,7 @@ void pipe_writer_put(struct pipe_writer *w, const struct pipe_endpoint *to, cons
 {
     if (to->kind == PIPE_TOPIC)
         pipe_writer_produce(w, to->name, FLOTILLA_PARTITION_ANY, m);
-    else if (w->pipe->status == 0)
+    else if (w->pipe->error.code == 0)
         send_to_queue(w, to->name, m);
 }
 
@@ -107,14 +108,14 @@ void pipe_writer_put(struct pipe_writer *w, const struct pipe_endpoint *to, cons
  * library's delivery.timeout.ms limits them. */
 static void flush_queues(struct pipe_writer *w)
 {
-    if (w->pipe->status == 0)
+    if (w->pipe->error.code == 0)
         check_write(w, flotilla_sender_flush(w->sender, -1, PIPE_ERROR(w->pipe)));
 }
 
 void pipe_writer_flush(struct pipe_writer *w)
 {
     flush_queues(w);
-    if (w->pipe->status == 0)
+    if (w->pipe->error.code == 0)
         flotilla_producer_flush(w->producer, -1, NULL, 0);
 }
 
@@ -122,7 +123,7 @@ void pipe_writer_commit(struct pipe_writer *w)
 {
     struct pipe_instance *p = w->pipe;
     flush_queues(w);
-    if (p->status != 0)
+    if (p->error.code != 0)
         return;
     int status;
     do
@@ -145,6 +146,6 @@ void pipe_writer_abort(struct pipe_writer *w)
         flotilla_sender_flush(w->sender, -1, NULL, 0);
     }
     w->is_rejected = false;
-    p->status = 0;
+    p->error.code = 0;
     pipe_check(p, status);
 }

@@ -67,11 +67,11 @@ static bool read_node(const struct bench_cluster *b, const json_t *node, double 
 
 bool nodes_read(struct bench_cluster *b, struct node_values *values)
 {
-    char error[512];
+    struct error error;
     json_t *cluster;
     *values = (struct node_values){.count = 0};
-    if (cli_cluster_status(b->client, (int)b->target.timeout_ms, &cluster, error, sizeof(error)) != 0) {
-        cli_error(b->command, "cannot list the nodes: %s", error);
+    if (cli_cluster_status(b->client, (int)b->target.timeout_ms, &cluster, &error) != 0) {
+        cli_error(b->command, "cannot list the nodes: %s", error.message);
         return false;
     }
     const json_t *nodes = cli_member(cluster, "nodes");

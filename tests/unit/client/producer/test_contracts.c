@@ -172,8 +172,8 @@ static void test_violation_without_valid_record_errors_fails_batch(void **state)
 static void test_violation_without_callback_reaches_waiters_and_flush(void **state)
 {
     struct producer *p = producer_create(1, NULL);
-    char error[CORE_MESSAGE_SIZE];
-    struct accumulator_waiter waiters[2] = {{.error = error, .error_size = sizeof(error)}};
+    struct error error;
+    struct accumulator_waiter waiters[2] = {{.error = &error}};
 
     (void)state;
     p->n.broker.violates = violates;
@@ -186,10 +186,10 @@ static void test_violation_without_callback_reaches_waiters_and_flush(void **sta
     }
     network_run(&p->n, 1000 * MS);
     assert_int_equal(waiters[0].status, ERR_CONTRACT_VIOLATED);
-    assert_non_null(strstr(error, "$[3]"));
+    assert_non_null(strstr(error.message, "$[3]"));
     assert_int_equal(waiters[1].status, 0);
     assert_int_equal(waiters[1].offset, 1);
-    assert_int_equal(accumulator_flush(p->n.accumulator, 0, NULL, 0), ERR_CONTRACT_VIOLATED);
+    assert_int_equal(accumulator_flush(p->n.accumulator, 0, NULL), ERR_CONTRACT_VIOLATED);
     producer_stop(p);
 }
 

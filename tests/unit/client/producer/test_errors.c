@@ -106,17 +106,16 @@ static void test_produce_reports_connection_error_when_all_nodes_are_down(void *
 {
     struct producer *p = producer_start(1, NULL);
     struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
-    char message[600];
+    struct error error;
 
     (void)state;
     for (uint32_t i = 1; i <= 3; i++)
         network_kill(&p->n, i);
     assert_int_equal(accumulator_append(p->n.accumulator, &record), ERR_OVERLOADED);
     network_run(&p->n, 100 * MS);
-    record.error = message;
-    record.error_size = sizeof(message);
+    record.error = &error;
     assert_int_equal(accumulator_append(p->n.accumulator, &record), ERR_OVERLOADED);
-    assert_non_null(strstr(message, "connection refused"));
+    assert_non_null(strstr(error.message, "connection refused"));
     producer_stop(p);
 }
 

@@ -78,7 +78,7 @@ static void test_produce_to_unknown_topic_is_rejected(void **state)
     assert_int_equal(network_produce(&p->n, 0, 0), ERR_OVERLOADED);
     network_run(&p->n, 1500 * MS);
     assert_int_equal(network_produce(&p->n, 0, 0), ERR_UNKNOWN_TOPIC);
-    assert_non_null(strstr(p->n.produce_error, "orders"));
+    assert_non_null(strstr(p->n.produce_error.message, "orders"));
     p->n.broker.topic_exists = true;
     assert_int_equal(network_produce(&p->n, 0, 0), ERR_OVERLOADED); /* Metadata is requested again. */
     network_run(&p->n, 50 * MS);
@@ -141,7 +141,7 @@ static void test_produce_to_unknown_partition_is_rejected(void **state)
     network_run(&p->n, 1500 * MS);
     assert_int_equal(network_produce(&p->n, 0, 0), 0); /* Other partitions remain usable. */
     assert_int_equal(network_produce(&p->n, 2, 0), ERR_UNKNOWN_PARTITION);
-    assert_string_equal(p->n.produce_error, "topic orders has no partition 2: it has 1");
+    assert_string_equal(p->n.produce_error.message, "topic orders has no partition 2: it has 1");
     p->n.broker.partition_count = 3;
     assert_int_equal(network_produce(&p->n, 2, 1), ERR_OVERLOADED); /* Metadata is requested again. */
     network_run(&p->n, 500 * MS);
@@ -223,7 +223,7 @@ static void test_out_of_range_partitioner_result_is_rejected(void **state)
     p->n.settings.partitioner_cb = always_nine;
     producer_open(p);
     assert_int_equal(network_produce(&p->n, FLOTILLA_PARTITION_ANY, 0), ERR_UNKNOWN_PARTITION);
-    assert_string_equal(p->n.produce_error, "topic orders has no partition 9: it has 1");
+    assert_string_equal(p->n.produce_error.message, "topic orders has no partition 9: it has 1");
     producer_stop(p);
 }
 

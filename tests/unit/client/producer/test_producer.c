@@ -134,7 +134,7 @@ static void *run_flush(void *data)
 {
     struct flush *flush = data;
 
-    atomic_store(&flush->result, accumulator_flush(flush->accumulator, 60000, NULL, 0));
+    atomic_store(&flush->result, accumulator_flush(flush->accumulator, 60000, NULL));
     return NULL;
 }
 

@@ -41,7 +41,6 @@ static struct fixture {
     struct request *opened; /* The last QUEUE_RECEIVE. */
     int results[RESULTS_MAX];
     size_t sent, confirmed;
-    char text[CORE_MESSAGE_SIZE];
 } f;
 
 /* ---- the scripted node ---- */
@@ -263,7 +262,7 @@ static const struct flotilla_message *take(int64_t offset)
 {
     const struct flotilla_message *m;
 
-    assert_int_equal(lease_buffer_take(f.leases, 0, &m, f.text), 0);
+    assert_int_equal(lease_buffer_take(f.leases, 0, &m, NULL), 0);
     assert_int_equal(m->offset, offset);
     return m;
 }
@@ -272,7 +271,7 @@ static void assert_take_fails(int status)
 {
     const struct flotilla_message *m;
 
-    assert_int_equal(lease_buffer_take(f.leases, 0, &m, f.text), status);
+    assert_int_equal(lease_buffer_take(f.leases, 0, &m, NULL), status);
 }
 
 static int ack(const struct flotilla_message *m)
@@ -571,15 +570,15 @@ static void test_flush_reports_settlements_that_a_lost_connection_left_uncommitt
     open_receiver();
     deliver(0, 2);
     ack(take(0));
-    assert_int_equal(lease_buffer_flush(f.leases, 0, f.text), ERR_TIMED_OUT);
+    assert_int_equal(lease_buffer_flush(f.leases, 0, NULL), ERR_TIMED_OUT);
     respond(next_settle(FLUSH, OUTCOME_DONE, 0, 1), 0);
     ack(take(1));
     respond(next_settle(CONTINUE, OUTCOME_DONE, 1, 2), 0);
     network_kill(&f.n, f.opened->session->node);
     respond(next_request(FRAME_QUEUE_RECEIVE), ERR_UNKNOWN_QUEUE);
     assert_take_fails(ERR_UNKNOWN_QUEUE);
-    assert_int_equal(lease_buffer_flush(f.leases, 0, f.text), ERR_LEASE_LOST);
-    assert_int_equal(lease_buffer_flush(f.leases, 0, f.text), 0);
+    assert_int_equal(lease_buffer_flush(f.leases, 0, NULL), ERR_LEASE_LOST);
+    assert_int_equal(lease_buffer_flush(f.leases, 0, NULL), 0);
 }
 
 static void test_closing_receiver_returns_messages_that_arrive_before_the_cancellation(void **state)
@@ -604,7 +603,7 @@ static void test_receiver_that_cannot_open_retries_until_its_timeout_and_then_cl
     respond(next_request(FRAME_QUEUE_RECEIVE), ERR_OVERLOADED);
     next_request(FRAME_QUEUE_RECEIVE);
     run(5000);
-    assert_int_equal(lease_buffer_await_open(f.leases, f.text), ERR_OVERLOADED);
+    assert_int_equal(lease_buffer_await_open(f.leases, NULL), ERR_OVERLOADED);
     next_settle(CLOSE, 0, 0, 0);
 }
 
