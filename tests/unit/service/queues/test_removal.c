@@ -356,8 +356,11 @@ static void test_auto_delete_queue_does_not_revive_in_an_unused_partition(void *
     assert_int_equal(await_call(cluster, &deletion), 0);
 }
 
+static struct error destination_error;
+
 static void on_destination(struct destination_req *call, int status)
 {
+    error_copy(&destination_error, call->error);
     on_done(call->data, status);
 }
 
@@ -386,7 +389,7 @@ static void test_consumer_of_a_frozen_node_yields_only_to_its_own_client(void **
     assert_int_equal(await_call(cluster, &deletion), 0);
     subscription_delete(all, &call, "s", true, false, on_destination);
     assert_int_equal(await_call(cluster, &deletion), ERR_IN_USE);
-    assert_non_null(strstr(call.message, "at node 2, which is unreachable; try again"));
+    assert_non_null(strstr(destination_error.message, "at node 2, which is unreachable; try again"));
     sim_host_thaw(cluster->hosts[1]);
     AWAIT(r->end_status == ERR_UNKNOWN_QUEUE);
     destinations_close(all);
