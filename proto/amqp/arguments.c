@@ -245,10 +245,11 @@ static void set_number(struct amqp_queue_plan *plan, const char *name, int64_t n
 
 static const char *backoff_on(struct amqp_text type)
 {
-    return amqp_text_is(type, "disabled")   ? "none"
-           : amqp_text_is(type, "failed")   ? "failed"
-           : amqp_text_is(type, "returned") ? "released"
-                                            : "all";
+    if (amqp_text_is(type, "disabled"))
+        return "none";
+    if (amqp_text_is(type, "failed"))
+        return "failed";
+    return amqp_text_is(type, "returned") ? "released" : "all";
 }
 
 static void set_given(struct amqp_queue_plan *plan, const struct amqp_method *declare,
@@ -411,6 +412,16 @@ size_t amqp_declaration_upgrade(struct amqp_text declaration, struct queue_setti
                                               amqp_text_is(value.bytes, "at-least-once") ? "at-least-once"
                                                                                          : "at-most-once"};
     return count;
+}
+
+bool amqp_queue_argument_is_string(const char *name)
+{
+    for (enum queue_argument a = 0; a < QUEUE_ARGUMENTS; a++) {
+        enum syntax syntax = known[a].syntax;
+        if (strcmp(known[a].name, name) == 0)
+            return syntax == NAME || syntax == TEXT || syntax == CHOICE || syntax == INTERVAL;
+    }
+    return true;
 }
 
 const char *amqp_queue_argument(size_t index)

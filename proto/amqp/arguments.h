@@ -42,6 +42,8 @@ void amqp_queue_plan_close(struct amqp_queue_plan *plan);
 size_t amqp_declaration_upgrade(struct amqp_text declaration, struct queue_setting set[AMQP_UPGRADES_MAX]);
 /* Returns the name of the known argument with this position, or NULL after the last one. */
 const char *amqp_queue_argument(size_t index);
+/* Returns false if a queue's argument with this name must be a number or a boolean. */
+bool amqp_queue_argument_is_string(const char *name);
 
 /* Start with a zeroed struct, and close `declaration` whatever the result. */
 struct amqp_exchange_plan {

@@ -152,27 +152,11 @@ const char *amqp_binding_argument_text(const json_t *value, char buffer[AMQP_NUM
 
 /* ---- to JSON ---- */
 
-static bool is_string_argument(const char *name, struct amqp_text text)
-{
-    struct bytes table = {0};
-    struct amqp_queue_plan plan = {0};
-    struct amqp_argument_error error;
-    amqp_put_field(&table, amqp_text_of(name), (struct amqp_value){AMQP_STRING, text});
-    if (strcmp(name, "x-dead-letter-routing-key") == 0)
-        amqp_put_string_field(&table, "x-dead-letter-exchange", "");
-    const struct amqp_method declare = {.durable = true, .arguments = {(const char *)table.data, table.size}};
-    bool is_accepted =
-        amqp_plan_queue(&plan, &declare, &error) || strncmp(error.reason, "expected a", 10) != 0;
-    amqp_queue_plan_close(&plan);
-    bytes_close(&table);
-    return is_accepted;
-}
-
 /* A declaration has only text. The translation of arguments knows which of them need another type. */
 static json_t *argument_to_json(const char *name, struct amqp_text text)
 {
     char number[AMQP_SHORT_STRING_MAX + 1];
-    if (is_string_argument(name, text) || !amqp_text_to_string(text, number))
+    if (amqp_queue_argument_is_string(name) || !amqp_text_to_string(text, number))
         return json_stringn(text.data, text.size);
     if (amqp_text_is(text, "true") || amqp_text_is(text, "false"))
         return json_boolean(amqp_text_is(text, "true"));
