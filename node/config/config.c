@@ -70,6 +70,19 @@ static enum repair_command repair_command_named(const char *name)
     return REPAIR_NONE;
 }
 
+static bool *switch_named(struct node_config *config, const char *name)
+{
+    if (strcmp(name, "help") == 0)
+        return &config->help;
+    if (strcmp(name, "help-all") == 0)
+        return &config->help_all;
+    if (strcmp(name, "version") == 0)
+        return &config->version;
+    if (strcmp(name, "print-defaults") == 0)
+        return &config->print_defaults;
+    return strcmp(name, "man") == 0 ? &config->man : NULL;
+}
+
 static bool apply_switch(struct node_config *config, const char *name, const char *value)
 {
     enum repair_command repair = repair_command_named(name);
@@ -81,12 +94,8 @@ static bool apply_switch(struct node_config *config, const char *name, const cha
         config->repair = repair;
         return true;
     }
-    bool *field = strcmp(name, "help") == 0             ? &config->help
-                  : strcmp(name, "help-all") == 0       ? &config->help_all
-                  : strcmp(name, "version") == 0        ? &config->version
-                  : strcmp(name, "print-defaults") == 0 ? &config->print_defaults
-                  : strcmp(name, "man") == 0            ? &config->man
-                                                        : NULL;
+
+    bool *field = switch_named(config, name);
     if (field == NULL || value != NULL)
         return false;
     *field = true;
