@@ -2,7 +2,8 @@
 """Usage: folder_cycles.py DIRECTORY... Fails if folders under these directories depend on each other in a cycle.
 
 Within each folder, the subfolders (with all that they contain) and the folder's own files must have an order. A file depends on
-the headers that it includes, and on the files that define the functions it declares, so a prototype cannot hide an edge."""
+the headers that it includes, and on the files that define the functions it declares, so a prototype cannot hide an edge.
+The C library's public headers are an interface below its code, so their functions count for the files that call them."""
 import graphlib
 import os
 import pathlib
@@ -10,12 +11,18 @@ import re
 import sys
 
 FUNCTION = r"^(?!static|typedef|__attribute__)\w[^\n(;]*?(\w+)\([^;{]*\)"
+PUBLIC_HEADERS = "client/include/"
 
 
 def dependencies(sources):
+    sources = {path: re.sub(r"^ERROR_FORMAT\(\d+\)\s", "", text, flags=re.M) for path, text in sources.items()}
     homes = {name: path for path, text in sources.items() for name in re.findall(FUNCTION + r"\n\{", text, re.M)}
     for path, text in sources.items():
-        used = re.findall(r'#include "(.*?)"', text) + [homes.get(name) for name in re.findall(FUNCTION + ";", text, re.M)]
+        functions = []
+        if not path.startswith(PUBLIC_HEADERS):
+            code = re.sub(r"/\*.*?\*/", "", text, flags=re.S)
+            functions = re.findall(FUNCTION + ";", code, re.M) + re.findall(r"\b(flotilla_\w+)\(", code)
+        used = re.findall(r'#include "(.*?)"', text) + [homes.get(name) for name in functions]
         yield from ((path, other) for other in used if other in sources)
 
 
