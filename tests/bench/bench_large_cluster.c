@@ -32,6 +32,7 @@ struct large_cluster {
     unsigned count, cores;
     struct machine machines[CLUSTER_HOSTS_MAX]; /* The index is the id minus 1. */
     struct cluster_op op;
+    struct error result; /* Of the last operation or join. */
     bool is_op_done;
 };
 
@@ -75,7 +76,9 @@ static double await(struct large_cluster *c, bool (*holds)(struct large_cluster 
 
 static void on_op_done(struct cluster_op *op)
 {
-    container_of(op, struct large_cluster, op)->is_op_done = true;
+    struct large_cluster *c = container_of(op, struct large_cluster, op);
+    error_copy(&c->result, op->error);
+    c->is_op_done = true;
 }
 
 static bool is_op_done(struct large_cluster *c)
@@ -87,7 +90,7 @@ static void await_op(struct large_cluster *c)
 {
     await(c, is_op_done, "an operation has completed");
     c->is_op_done = false;
-    expect(c->op.status == 0, "an operation failed", c->op.text);
+    expect(c->result.code == 0, "an operation failed", c->result.message);
 }
 
 /* ---- building the cluster ---- */
@@ -119,8 +122,9 @@ static void configure(struct node_config *config, uint32_t id, uint32_t cores)
 static void on_joined(void *data, int status, const char *message)
 {
     struct large_cluster *c = data;
-    c->op.status = status;
-    snprintf(c->op.text, sizeof c->op.text, "%s", message);
+    error_clear(&c->result);
+    if (status != 0)
+        error_set(&c->result, status, "%s", message);
     c->is_op_done = true;
 }
 
@@ -141,7 +145,7 @@ static void on_fatal(void *data, int status, const char *message)
     expect(false, sim_host_name(((struct machine *)data)->host), message);
 }
 
-/* Leaves the result in c->op. */
+/* Leaves the result in c->result. */
 static void join(struct large_cluster *c, struct env *env, const struct node_config *config)
 {
     struct node_join *j;
@@ -164,7 +168,7 @@ static void start_host(struct large_cluster *c, uint32_t id)
     struct env *env = sim_host_env(m->host);
     if (id > FOUNDERS)
         join(c, env, &config);
-    expect(c->op.status == 0, "join", c->op.text);
+    expect(c->result.code == 0, "join", c->result.message);
     expect(host_start(env, &config, &callbacks, m, &host, &error) == 0, "start", error.message);
 }
 
@@ -188,9 +192,9 @@ static void check_host_limit(struct large_cluster *c)
     config.peer_port = 2 * PEER_PORT;
     snprintf(config.data_dir, sizeof config.data_dir, "/further");
     join(c, sim_host_env(c->machines[0].host), &config);
-    expect(c->op.status == ERR_TOO_LARGE && strstr(c->op.text, "128 nodes") != NULL,
-           "a node beyond the limit got the wrong result", c->op.text);
-    printf("a further node: %s\n", c->op.text);
+    expect(c->result.code == ERR_TOO_LARGE && strstr(c->result.message, "128 nodes") != NULL,
+           "a node beyond the limit got the wrong result", c->result.message);
+    printf("a further node: %s\n", c->result.message);
 }
 
 static void create_topics(struct large_cluster *c, unsigned partitions)
