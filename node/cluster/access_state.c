@@ -8,7 +8,7 @@
 #include "node/cluster/access_state.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/access_order.h"
 #include "proto/error.h"

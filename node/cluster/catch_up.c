@@ -6,7 +6,7 @@
  * one. */
 #include "node/cluster/catch_up.h"
 #include "node/cluster/common/forward.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/operations/queue_batches.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/routing/lease_state.h"

@@ -13,7 +13,7 @@
 #include "node/cluster/controller/producer_ids.h"
 #include "node/cluster/controller/replica_counts.h"
 #include "node/cluster/membership.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/nodes/cores.h"
 #include "node/cluster/nodes/join.h"

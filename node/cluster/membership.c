@@ -3,7 +3,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/peers/peers.h"
 #include "node/env/sabotage.h"

@@ -4,7 +4,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/catch_up.h"
 #include "node/cluster/metadata/management_record.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/operations/queue_batches.h"

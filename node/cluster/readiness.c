@@ -9,7 +9,7 @@
 #include "node/cluster/catch_up.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/membership.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/nodes/cores.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/peers/slow_disk.h"

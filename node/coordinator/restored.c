@@ -1,4 +1,4 @@
-/* Removes the members of all groups after a loss (node/cluster/metadata/loss.h) or a promotion.
+/* Removes the members of all groups after a loss (node/cluster/metadata/recovery/loss.h) or a promotion.
  *
  * A member that has survived may have read beyond the restored end of a log. It would skip the new records up
  * to its position, and commit that. Without its membership it joins again, and starts at the committed

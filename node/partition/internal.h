@@ -4,7 +4,7 @@
 
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/partition/cleaner_access.h"
 #include "node/partition/extension.h"
 #include "node/partition/gate.h"

@@ -6,7 +6,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"

@@ -1,4 +1,4 @@
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subject_access.h"
 #include "proto/error.h"

@@ -2,7 +2,7 @@
 #ifndef SERVICE_SUBJECT_ACCESS_H
 #define SERVICE_SUBJECT_ACCESS_H
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/session/authorize.h"
 #include "proto/subject.h"
 

@@ -2,7 +2,7 @@
 #include "node/session/authorize.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/access/delegate.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/env/sabotage.h"
 #include "node/security/roles.h"

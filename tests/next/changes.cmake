@@ -30,7 +30,7 @@ insert(proto/schema/metadata.proto "message ClusterRecord {[^}]*" [[
 insert(node/cluster/metadata/metadata_tables.h "/\\* host_tables.c \\*/\n" [[
 command_apply_fn command_add_mark;
 ]])
-insert(node/cluster/metadata/commands.c "struct command_type command_types[^\n]*{\n" [[
+insert(node/cluster/metadata/log/commands.c "struct command_type command_types[^\n]*{\n" [[
     ROW(ADD_MARK) = {COMMAND_PLAIN, command_add_mark, .demand = SPACE_EXEMPT, .in_any_role = true},
 ]])
 

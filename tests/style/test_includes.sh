@@ -18,7 +18,7 @@ frontend_headers=(
     node/cluster/metadata/changes.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
-    node/cluster/metadata/access/delegate.h
+    node/cluster/metadata/shares/delegate.h
     node/cluster/metadata/access/metadata_access.h
     node/cluster/metadata/archive/metadata_archive.h
     node/cluster/metadata/queues/saved_cursors.h
@@ -31,7 +31,7 @@ frontend_headers=(
     node/cluster/routing/routing_lease.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
-    node/cluster/metadata/topic_subjects.h
+    node/cluster/metadata/queues/topic_subjects.h
     node/cluster/operations/partition_change.h
     node/coordinator/group/classic_messages.h
     node/coordinator/native/engine_poll.h

@@ -8,7 +8,7 @@
  */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "proto/util/memory.h"

@@ -5,7 +5,7 @@
  * continues the archive only if it knows the id of the newest cut. */
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/env/sabotage.h"

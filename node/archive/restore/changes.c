@@ -6,7 +6,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/role/role.h"
 #include "proto/node_id.h"

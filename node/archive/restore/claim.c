@@ -5,7 +5,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 
 #include "node/cluster/common/parts.h"
 #include "node/cluster/common/view.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 
 struct cluster {
     struct cluster_options options; /* A copy, whose `self` points to the field below. */

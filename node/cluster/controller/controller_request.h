@@ -4,7 +4,7 @@
 #define CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 
 #include "node/cluster/controller/controller.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include <stdarg.h>
 
 struct controller_request {

@@ -2,7 +2,7 @@
  * steps, so a new controller continues where the previous one stopped. */
 #include "node/cluster/controller/metadata_members.h"
 #include "node/cluster/controller/controller.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/liveness.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/replicas/leadership_policy.h"

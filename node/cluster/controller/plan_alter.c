@@ -1,6 +1,6 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/queues/state_memory.h"
+#include "node/cluster/metadata/shares/state_memory.h"
 #include "node/cluster/operations/pending.h"
 #include "node/env/core_count.h"
 #include "node/env/limit_usage.h"

@@ -2,7 +2,7 @@
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/label.h"

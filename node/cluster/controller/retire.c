@@ -3,7 +3,7 @@
  * retires each host once its cores hold nothing. */
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/controller.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -8,9 +8,9 @@
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/metadata_secrets.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata.h"
-#include "node/cluster/metadata/metadata_secrets.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 
@@ -251,7 +251,7 @@ command_apply_fn command_create_queue, command_alter_queue, command_put_move_tas
 /* schemas/schema_apply.c */
 command_apply_fn command_change_schemas;
 
-/* node/cluster/metadata/recovery_tables.c */
+/* node/cluster/metadata/recovery/recovery_tables.c */
 command_apply_fn command_recover, command_record_loss;
 
 #endif

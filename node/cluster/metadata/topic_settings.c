@@ -1,6 +1,6 @@
 /* Derives a topic's configuration from its own settings and the cluster-wide defaults. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #include "node/cluster/common/forward.h"
 #include "node/cluster/common/problems.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/replicas/reconciler.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -4,7 +4,7 @@
  * only committed changes, and Raft never sees it (decision 118). */
 #include "node/cluster/nodes/metadata_copy.h"
 #include "node/cluster/common/forward.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

@@ -9,7 +9,7 @@
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/metadata_limits.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/operations/operations.h"

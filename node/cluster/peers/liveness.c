@@ -1,7 +1,7 @@
 /* Judges the nodes of the peer table by their links and by the controller's reports. */
 #include "node/cluster/peers/liveness.h"
 
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/peers.h"
 #include "node/consensus/consensus.h"
 #include "proto/util/units.h"

@@ -1,6 +1,6 @@
 /* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
 #include "node/cluster/peers/peers.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/siblings.h"
 #include "proto/directory_advice.h"

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_RECOVERY_LOSS_EVENT_H
 #define CLUSTER_RECOVERY_LOSS_EVENT_H
 
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 
 struct cluster;
 

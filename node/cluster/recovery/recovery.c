@@ -1,7 +1,7 @@
 /* Starts and ends a recovery, runs its rounds, and checks in each that exactly the survivors are alive. */
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/node_id.h"

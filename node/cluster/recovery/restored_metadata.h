@@ -4,7 +4,7 @@
 #define CLUSTER_RECOVERY_RESTORED_METADATA_H
 
 #include "node/cluster/metadata/archive/metadata_archive.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 
 /* Returns the voters of an archived partition among the nodes of `host`, the preferred leader first. The
  * choice never has two cores of one process, spreads over the racks, and depends only on the partition and

@@ -1,8 +1,8 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/loss.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/recovery/poll.h"

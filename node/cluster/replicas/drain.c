@@ -5,7 +5,7 @@
  * The node then waits until the new leaders are ready. A new leader must commit its first entry on a majority
  * of disks. A node that closed its files during that time could not be part of the majority, and its final
  * syncs would slow down any node that shares its disk. */
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/replicas/reconciler.h"
 #include "node/cluster/replicas/replica_events.h"

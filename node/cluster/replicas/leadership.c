@@ -5,7 +5,7 @@
  * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
  * cause a burst of elections. */
 #include "node/cluster/replicas/leadership.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/replicas/reconciler.h"

@@ -2,7 +2,7 @@
  * the controller to raise the level. See upgrade.h. */
 #include "node/cluster/upgrade/upgrade.h"
 #include "node/cluster/common/forward.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/operations/pending.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/upgrade/automatic.h"

@@ -2,7 +2,7 @@
  * letter is the advisory instead of the message. It needs no record, which the source may have removed. */
 #include "node/queue/move/mover_internal.h"
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "proto/error.h"
 #include <stdlib.h>
 

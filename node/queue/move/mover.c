@@ -2,7 +2,7 @@
 
 #include "node/base/assert.h"
 #include "node/cluster/metadata/access/metadata_access.h"
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/edit.h"

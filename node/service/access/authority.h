@@ -1,9 +1,9 @@
 /* Decides whether a session administers users, ACLs and quotas in the whole cluster, or as a delegate
- * (cluster/metadata/access/delegate.h). Every call of access_admin.h passes here. */
+ * (cluster/metadata/shares/delegate.h). Every call of access_admin.h passes here. */
 #ifndef SERVICE_ACCESS_AUTHORITY_H
 #define SERVICE_ACCESS_AUTHORITY_H
 
-#include "node/cluster/metadata/access/delegate.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "node/session/session.h"
 
 /* Returns NULL if the session may perform `operation` on the cluster, or has no scope. The caller destroys

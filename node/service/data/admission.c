@@ -1,6 +1,6 @@
 #include "node/service/data/admission.h"
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"

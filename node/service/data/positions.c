@@ -1,6 +1,6 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/env/turn_queue.h"
 #include "node/partition/lost_offsets.h"
 #include "node/partition/partition.h"

@@ -3,7 +3,7 @@
 #include "node/base/id_map.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_holes.h"
 #include "proto/crc32c.h"

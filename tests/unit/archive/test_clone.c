@@ -1,8 +1,8 @@
 /* Tests the restore of one topic or queue on three simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/archive/backup/backup.h"
-#include "node/cluster/metadata/loss.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"

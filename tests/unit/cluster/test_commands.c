@@ -30,7 +30,7 @@ static void for_each_command(void (*test)(struct metadata *m, const Flotilla__Me
         batch.sequence = batch.n_commands = 1;
         batch.commands = &command;
         if (command_type_of(command) == NULL)
-            fail_msg("%s has no row in node/cluster/metadata/commands.c", field->name);
+            fail_msg("%s has no row in node/cluster/metadata/log/commands.c", field->name);
         struct metadata *m = metadata_create();
         test(m, METADATA_ENTRY(command), command_type_of(command));
         test(m, METADATA_BATCH_ENTRY(&batch), command_type_of(command));

@@ -2,7 +2,7 @@
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/cluster/controller/producer_ids.h"
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>

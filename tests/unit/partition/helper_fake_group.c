@@ -1,7 +1,7 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/replicas/leadership.h"
 #include "node/consensus/image.h"

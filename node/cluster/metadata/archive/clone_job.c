@@ -1,8 +1,8 @@
 /* Applies the ChangeClone command; see clone_job.h. */
 #include "node/cluster/metadata/archive/clone_job.h"
-#include "node/cluster/metadata/loss.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

@@ -5,7 +5,7 @@
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
 #include "node/cluster/metadata/metadata_limits.h"
-#include "node/cluster/metadata/queues/state_memory.h"
+#include "node/cluster/metadata/shares/state_memory.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/definitions/definition_op.h"

@@ -3,7 +3,7 @@
 #include "node/service/queues/publish/placement_internal.h"
 #include "node/service/queues/result_address.h"
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/service/data/admission.h"
 #include "node/service/queue_access.h"
 #include "node/service/queue_router/declines.h"

@@ -1,7 +1,7 @@
 /* Checks a publisher's rights, and the form of its message. */
 #include "node/service/queues/publish/placement_internal.h"
 
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/service/data/admission.h"
 #include "node/service/queue_access.h"

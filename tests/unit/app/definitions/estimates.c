@@ -1,5 +1,5 @@
 /* Compares the memory that calls for definitions are charged with what they take from the allocator. */
-#include "node/cluster/metadata/queues/state_memory.h"
+#include "node/cluster/metadata/shares/state_memory.h"
 #include "node/session/pools.h"
 #include "tests/hostile/heap.h"
 #include "tests/unit/app/definitions/fixture.h"

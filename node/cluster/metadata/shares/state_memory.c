@@ -1,5 +1,5 @@
 /* Implements state_memory.h. */
-#include "node/cluster/metadata/queues/state_memory.h"
+#include "node/cluster/metadata/shares/state_memory.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include <string.h>

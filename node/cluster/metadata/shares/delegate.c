@@ -1,8 +1,8 @@
 /* Compares changes of users, ACLs and quotas with the rights of a delegate; see delegate.h. */
-#include "node/cluster/metadata/access/delegate.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/record.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "node/env/sabotage.h"
 #include "node/security/names.h"
 #include "proto/error.h"

@@ -1,4 +1,4 @@
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"

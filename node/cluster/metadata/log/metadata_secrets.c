@@ -1,4 +1,4 @@
-#include "node/cluster/metadata/metadata_secrets.h"
+#include "node/cluster/metadata/log/metadata_secrets.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include <sodium/crypto_hash_sha256.h>
 

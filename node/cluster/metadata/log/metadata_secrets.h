@@ -1,7 +1,7 @@
 /* The part of the cluster metadata that tracks the encryption of secrets (node/cluster/secrets.h).
  * Applying a command needs no key. */
-#ifndef CLUSTER_METADATA_METADATA_SECRETS_H
-#define CLUSTER_METADATA_METADATA_SECRETS_H
+#ifndef CLUSTER_METADATA_LOG_METADATA_SECRETS_H
+#define CLUSTER_METADATA_LOG_METADATA_SECRETS_H
 
 #include "node/cluster/metadata/metadata.h"
 

@@ -7,8 +7,8 @@
  *
  * The decision depends only on the metadata. A command names its delegate, and every node repeats the check
  * when it applies the command, so no concurrent change can come between the check and the effect. */
-#ifndef CLUSTER_METADATA_ACCESS_DELEGATE_H
-#define CLUSTER_METADATA_ACCESS_DELEGATE_H
+#ifndef CLUSTER_METADATA_SHARES_DELEGATE_H
+#define CLUSTER_METADATA_SHARES_DELEGATE_H
 
 #include "node/cluster/metadata/access/metadata_access.h"
 

@@ -3,7 +3,7 @@
  * and returns the same error on every node. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
-#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* Runs this node's replica of the metadata log: applies entries, proposes commands and reopens the replica
  * after a failure. */
-#include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/metadata/log/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/features.h"
 #include "node/cluster/metadata/metadata_limits.h"

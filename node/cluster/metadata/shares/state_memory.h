@@ -1,6 +1,6 @@
 /* Estimates the memory of attached and transient queues, which no limit on replicas covers. */
-#ifndef CLUSTER_METADATA_QUEUES_STATE_MEMORY_H
-#define CLUSTER_METADATA_QUEUES_STATE_MEMORY_H
+#ifndef CLUSTER_METADATA_SHARES_STATE_MEMORY_H
+#define CLUSTER_METADATA_SHARES_STATE_MEMORY_H
 
 #include <stdint.h>
 

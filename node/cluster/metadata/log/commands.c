@@ -1,6 +1,6 @@
 /* The table of commands, and the application of log entries; see commands.h. */
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/access/delegate.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include "proto/unknown_fields.h"

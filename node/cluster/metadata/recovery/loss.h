@@ -1,7 +1,7 @@
 /* After an event that may have lost records or metadata, moves every counter whose values clients keep beyond
  * the lost values (decision 179). Each such event describes a Loss, and the metadata applies it. */
-#ifndef CLUSTER_METADATA_LOSS_H
-#define CLUSTER_METADATA_LOSS_H
+#ifndef CLUSTER_METADATA_RECOVERY_LOSS_H
+#define CLUSTER_METADATA_RECOVERY_LOSS_H
 
 #include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* The offset floor follows from the time, and the other counters follow from the floor. A fixed distance
  * would not do, because the lost history may itself have recorded a loss. */
-#include "node/cluster/metadata/loss.h"
+#include "node/cluster/metadata/recovery/loss.h"
 
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_tables.h"

@@ -6,8 +6,8 @@
  * - Deletions and the cluster's own commands always pass. The rest is for them, mainly for moves.
  *
  * The check precedes the proposal, so replicas need not agree on it. */
-#ifndef CLUSTER_METADATA_METADATA_SPACE_H
-#define CLUSTER_METADATA_METADATA_SPACE_H
+#ifndef CLUSTER_METADATA_LOG_METADATA_SPACE_H
+#define CLUSTER_METADATA_LOG_METADATA_SPACE_H
 
 #include "node/cluster/metadata/metadata.h"
 

@@ -1,6 +1,6 @@
 /* The commands with which the cluster continues without lost nodes (decision 81) or lost records. */
-#include "node/cluster/metadata/loss.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 

@@ -5,11 +5,11 @@
  * disk is full, it is closed and reopened with backoff until that succeeds. Meanwhile the node keeps serving
  * its previous metadata, so clients never see an older version. The exception is a node that becomes the
  * controller, which must use the metadata from its own log. */
-#ifndef CLUSTER_METADATA_METADATA_LOG_H
-#define CLUSTER_METADATA_METADATA_LOG_H
+#ifndef CLUSTER_METADATA_LOG_METADATA_LOG_H
+#define CLUSTER_METADATA_LOG_METADATA_LOG_H
 
 #include "node/base/retry.h"
-#include "node/cluster/metadata/metadata_space.h"
+#include "node/cluster/metadata/log/metadata_space.h"
 #include "node/consensus/raft_group.h"
 #include "proto/error.h"
 

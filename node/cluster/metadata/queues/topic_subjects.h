@@ -1,7 +1,7 @@
 /* The subjects whose messages a topic stores, which make it a JetStream stream (decision 100). A setting
  * lists their patterns. The controller ensures that no subject matches two patterns in the cluster. */
-#ifndef CLUSTER_METADATA_TOPIC_SUBJECTS_H
-#define CLUSTER_METADATA_TOPIC_SUBJECTS_H
+#ifndef CLUSTER_METADATA_QUEUES_TOPIC_SUBJECTS_H
+#define CLUSTER_METADATA_QUEUES_TOPIC_SUBJECTS_H
 
 #include "node/cluster/metadata/metadata.h"
 #include "proto/subject.h"

@@ -1,5 +1,5 @@
 /* Checks commands against the total size of the metadata; see metadata_space.h. */
-#include "node/cluster/metadata/metadata_space.h"
+#include "node/cluster/metadata/log/metadata_space.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/util/units.h"
 
