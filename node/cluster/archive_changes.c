@@ -1,6 +1,7 @@
 /* Sends the changes of archive_changes.h to the controller. */
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/common/view.h"
+#include "node/cluster/metadata/archive/archive_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/operations/pending.h"
 

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/shares/usage.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/readiness.h"
 #include "node/cluster/recovery/recovery.h"

@@ -5,6 +5,7 @@
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/changes.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
 #include "node/cluster/routing/routing_lease.h"

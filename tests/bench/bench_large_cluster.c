@@ -10,6 +10,7 @@
 #include "node/app/join.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/nodes/leave.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"

@@ -16,6 +16,7 @@ frontend_headers=(
     node/cluster/common/problems.h
     node/cluster/metadata/archive/clone_job.h
     node/cluster/metadata/changes.h
+    node/cluster/metadata/clone_record.h
     node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
     node/cluster/metadata/shares/delegate.h

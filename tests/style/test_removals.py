@@ -18,7 +18,7 @@ RULES = {
     # An archive has no messages of transient queues.
     r"tables_remove_queue\b": [METADATA + "queues/removals.c", "cluster/recovery/restored_metadata.c"],
     # A copy takes back only the topics that it has failed to add.
-    r"tables_remove_topic\b": [METADATA + "metadata_apply.c", METADATA + "queues/queue_tables.c", METADATA + "archive/clone_job.c"],
+    r"tables_remove_topic\b": [METADATA + "topic_tables.c", METADATA + "queues/queue_tables.c", METADATA + "archive/clone_job.c"],
     r"(?i)QUEUE_(PURGE|CHECK)__INIT|QUEUE_FRAME__BODY_(PURGE|CHECK)\b": [REMOVAL + "survey.c"],
     r"OPERATION_(PURGE|SEEK)\b": ["queue/leader/requests.c", "queue/table/operation.h"],
     r"totals_remove\([^;]*QUEUE_RULE_(PURGE|SEEK)": ["queue/leader/requests.c", "queue/leader/scan.c", "queue/leader/sparing.c"],

@@ -1,6 +1,7 @@
 /* Replays the archived metadata log (reader.h). */
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/reader.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/env/thresholds.h"

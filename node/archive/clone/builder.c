@@ -8,6 +8,7 @@
 #include "node/archive/clone/replay.h"
 #include "node/archive/remote/inheritance.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/consensus/libraft/configuration.h"

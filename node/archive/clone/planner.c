@@ -5,6 +5,7 @@
 #include "node/archive/catalog/timeline.h"
 #include "node/archive/clone/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

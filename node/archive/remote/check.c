@@ -5,6 +5,7 @@
 #include "node/archive/catalog/history.h"
 #include "node/archive/catalog/reader.h"
 #include "node/archive/remote/inheritance.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"

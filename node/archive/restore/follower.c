@@ -18,6 +18,7 @@
 #include "node/base/state_machine.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/upgrade/automatic.h"
 #include "node/storage/directory/data_dir.h"
 #include "node/storage/format.h"

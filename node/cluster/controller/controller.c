@@ -3,6 +3,7 @@
  * metadata log, and responds once the command is applied. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/operations/pending.h"

@@ -14,7 +14,7 @@ void tables_list_change(struct change_list *list, struct listed_change change)
 bool metadata_read_changes(const struct metadata *m, uint64_t *cursor, struct change_visitor visitor,
                            void *data)
 {
-    const struct change_list *list = &m->queues.changes;
+    const struct change_list *list = m->changes;
     uint64_t at = *cursor;
     *cursor = list->end;
     if (at < list->first)

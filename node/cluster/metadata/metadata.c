@@ -9,17 +9,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct metadata *metadata_create(void)
+void tables_init(struct metadata *m)
 {
-    struct metadata *m = memory_zalloc(sizeof *m);
     m->feature_level = FEATURE_LEVEL_MIN;
     m->max_feature_level = FEATURE_LEVEL_MAX;
     m->next_group_id = METADATA_GROUP_ID + 1;
     tables_put_cluster(m, &(Flotilla__ClusterRecord)FLOTILLA__CLUSTER_RECORD__INIT);
     defaults_init(&m->defaults);
-    access_tables_init(&m->access);
-    queue_tables_init(&m->queues);
-    return m;
+    m->changes = memory_alloc(sizeof *m->changes);
+    *m->changes = (struct change_list){.first = 1, .end = 1};
 }
 
 void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record)
@@ -300,7 +298,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         add_group(m, topic, partition);
     }
     m->partition_count += count;
-    m->queues.private_partitions += meta->queue_id != 0 ? count : 0;
+    m->private_partitions += meta->queue_id != 0 ? count : 0;
 }
 
 static int compare_change_number(const void *key, const void *item)
@@ -412,24 +410,21 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
     (void)sorted_set_remove(&m->stored_topics, &topic->change_number, compare_change_number);
     for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
         struct group_entry *group = find_group(m, topic->meta.partitions[i].raft_group_id);
-        tables_list_change(&m->queues.changes, (struct listed_change){group->raft_group_id, true});
+        tables_list_change(m->changes, (struct listed_change){group->raft_group_id, true});
         HASH_DELETE(by_group, m->groups, group);
         free(group);
         tables_end_move(m, &topic->meta.partitions[i]);
     }
     m->partition_count -= topic->meta.partition_count;
-    m->queues.private_partitions -= topic->meta.queue_id != 0 ? topic->meta.partition_count : 0;
+    m->private_partitions -= topic->meta.queue_id != 0 ? topic->meta.partition_count : 0;
     HASH_DELETE(by_id, m->topics_by_id, topic);
     topic_destroy(topic);
     losses_drop_deleted(m);
     m->deleted = m->version + 1;
 }
 
-void metadata_destroy(struct metadata *m)
+void tables_close(struct metadata *m)
 {
-    if (m == NULL) {
-        return;
-    }
     struct group_entry *group;
     struct group_entry *next;
     HASH_ITER (by_group, m->groups, group, next) {
@@ -446,16 +441,11 @@ void metadata_destroy(struct metadata *m)
     id_set_close(&m->retired);
     free(m->recovery.skipped_group_ids);
     losses_close(&m->losses);
-    free(m->archive.job.data);
-    free(m->archive.integrity.data);
-    free(m->archive.remote.data);
     flotilla__clone_job__free_unpacked(m->clone, NULL);
     definition_free(m->cluster);
     defaults_close(&m->defaults);
-    access_tables_close(&m->access);
-    queue_tables_close(&m->queues);
-    schema_tables_close(&m->schemas);
-    free(m);
+    free(m->changes->ring);
+    free(m->changes);
 }
 
 /* ---- lookups ---- */
@@ -601,4 +591,17 @@ int topic_name_check(const char *name)
         return ERR_INVALID_TOPIC;
     }
     return 0;
+}
+
+bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id)
+{
+    for (size_t i = 0; i < m->recovery.count; i++)
+        if (raft_group_id - m->recovery.skipped_group_ids[i] < SKIPPED_GROUP_IDS)
+            return true;
+    return false;
+}
+
+int64_t metadata_recovered_producer_id(const struct metadata *m)
+{
+    return m->recovery.first_producer_id;
 }

@@ -127,7 +127,7 @@ struct topic_meta {
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;
-    /* Lost records may have had any lower offset, so no new record gets one (loss.h). */
+    /* Lost records may have had any lower offset, so no new record gets one (recovery/loss.h). */
     int64_t offset_floor;
     int64_t offset_jump; /* If not 0, the operator has chosen to skip only this many offsets instead. */
     /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */
@@ -153,28 +153,19 @@ bool node_has_secret_key(const Flotilla__NodeRecord *node, uint32_t key_id);
 Flotilla__NodeRecord node_after_registration(const Flotilla__NodeRecord *former,
                                              const Flotilla__NodeRecord *sent);
 
+struct secrets_meta {
+    uint32_t key_id;    /* The key that all nodes had most recently, or 0. */
+    bool needs_erasure; /* The log may hold a secret in clear text or under a former key, after `erase_below`.
+                         */
+    int64_t erase_below; /* Every replica deletes its metadata log below this offset. */
+};
+
 struct metadata;
 
-struct metadata *metadata_create(void);
-void metadata_destroy(struct metadata *m);
 /* Sets the highest feature level that commands and snapshots may have. The default is FEATURE_LEVEL_MAX. */
 void metadata_set_max_feature_level(struct metadata *m, uint32_t level);
 /* Accepts new partitions with two replicas on one host. Only for a sabotage. */
 void metadata_ignore_hosts(struct metadata *m);
-
-/* Applies a packed MetadataEntry and returns 0. A command that is no longer valid (for example, the topic
- * already exists) changes nothing and returns the same error on every node.
- *
- * Two errors mean instead that this binary cannot interpret the command, so the caller must not apply any
- * later command: ERR_CORRUPT (the command cannot be decoded) and ERR_UNSUPPORTED_VERSION (it is unknown, or
- * raises the feature level above the maximum). */
-int metadata_apply(struct metadata *m, const void *packed, size_t size);
-void metadata_snapshot(const struct metadata *m, struct bytes *out);
-/* Replaces the metadata with a snapshot. Returns 0, ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION if the snapshot's
- * feature level is above the maximum. An error leaves `m` unchanged. */
-int metadata_restore(struct metadata *m, const void *data, size_t size);
-/* Exchanges the contents of `a` and `b`. */
-void metadata_swap(struct metadata *a, struct metadata *b);
 
 /* Returns a counter that increases with every applied change. Compare it to detect changes cheaply. */
 uint64_t metadata_version(const struct metadata *m);

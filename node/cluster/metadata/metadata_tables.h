@@ -1,18 +1,19 @@
-/* The private data structures behind metadata.h. They are shared by metadata.c (storage and lookups),
- * metadata_apply.c and membership_tables.c (commands), metadata_snapshot.c and topic_settings.c. */
+/* The private data structures behind metadata.h. This folder has the nodes and the topics. Each subfolder
+ * adds further tables, and depends only on those before it:
+ *
+ *   schemas/, queues/, access/, shares/, recovery/, archive/, log/
+ *
+ * log/ has the state machine that owns them all. */
 #ifndef CLUSTER_METADATA_METADATA_TABLES_H
 #define CLUSTER_METADATA_METADATA_TABLES_H
 
 #include "node/base/hash.h"
 #include "node/base/id_set.h"
-#include "node/cluster/metadata/access/access_tables.h"
-#include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/base/sorted_set.h"
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/log/metadata_secrets.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata.h"
-#include "node/cluster/metadata/queues/queue_tables.h"
-#include "node/cluster/metadata/schemas/schema_tables.h"
+#include "node/cluster/metadata/record.h"
 
 enum { DEFINITIONS_FILES_KEPT = 16 };
 
@@ -50,6 +51,8 @@ struct deleted_topics {
     int64_t inherited_producer_ids;
 };
 
+#define SKIPPED_GROUP_IDS (UINT64_C(1) << 32) /* The size of each skipped range. */
+
 /* The results of all recoveries and restores. */
 struct recovery_tables {
     uint64_t *skipped_group_ids; /* The first id of each skipped range. */
@@ -69,6 +72,17 @@ struct loss_table {
     uint64_t last_id;
     size_t stopping; /* The number of open losses with LOSS_STOPS_WRITES. Every write checks it. */
 };
+
+/* See changes.h. */
+struct change_list {
+    struct listed_change {
+        uint64_t id;
+        bool is_group;
+    } * ring;
+    uint64_t first, end; /* The cursors from which it is complete, and that follow its last change. */
+};
+
+void tables_list_change(struct change_list *list, struct listed_change change);
 
 struct metadata {
     uint64_t version;
@@ -99,13 +113,20 @@ struct metadata {
     struct topic_entry *topics_by_id;
     struct group_entry *groups;
     struct defaults defaults;
-    struct access_tables access;
-    struct queue_tables queues;
-    struct schema_tables schemas;
+    size_t private_partitions; /* Of the queues' own topics and inboxes. */
     struct secrets_meta secrets;
-    struct archive_meta archive;
+    /* These five are never NULL. Each has its own allocation, so metadata_swap moves the pointers. */
+    struct change_list *changes;
+    struct schema_tables *schemas;
+    struct queue_tables *queues;
+    struct access_tables *access;
+    struct archive_meta *archive;
     Flotilla__CloneJob *clone; /* NULL if there has been none. */
 };
+
+/* Initializes and frees the fields of a zeroed `m`, except for the tables of the subfolders. */
+void tables_init(struct metadata *m);
+void tables_close(struct metadata *m);
 
 /* Replaces m->cluster with a copy of `record`, which may point into it. */
 void tables_put_cluster(struct metadata *m, const Flotilla__ClusterRecord *record);
@@ -121,6 +142,9 @@ struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id,
 /* Validates a new topic and adds it. The caller must check that its Raft group ids are unused. On an error,
  * nothing is changed. */
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
+/* Checks that the records have unused Raft group ids, and stores the id that follows them. */
+int tables_check_new_group_ids(const struct metadata *m, Flotilla__PartitionRecord *const *records,
+                               size_t count, uint64_t *next);
 /* Works like tables_add_topic, and also checks and claims the Raft group ids. */
 int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 /* Replaces `*stored` with a copy of `author`. Either may be NULL. */
@@ -129,7 +153,7 @@ void tables_set_author(Flotilla__Author **stored, const Flotilla__Author *author
 void tables_set_management(struct topic_entry *topic, const struct management *management);
 /* Returns the inherited_producer_ids of a new topic with this name. */
 int64_t tables_inherited_producer_ids(const struct metadata *m, const char *name);
-/* Deletes a public topic that has no queues. */
+/* Deletes a public topic that has no queues. The caller raises the version of the queues. */
 void tables_delete_topic(struct metadata *m, struct topic_entry *topic);
 /* No queue may read the topic. */
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic);
@@ -150,9 +174,6 @@ struct partition_meta *tables_partition(const struct metadata *m, uint64_t raft_
 /* Validates topic settings and adds them to `settings`. Returns 0, or ERR_INVALID_CONFIG with some of them
  * added. A key that this version does not know is stored unchecked. */
 int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *const *records, size_t count);
-/* Replaces all cluster-wide defaults and reconfigures the topics. Returns 0, or ERR_INVALID_CONFIG with
- * nothing changed. */
-int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count);
 
 /* ---- host_tables.c ---- */
 
@@ -163,11 +184,8 @@ bool hosts_restore_core(struct metadata *m, uint32_t node_id);
 /* Returns true if each further core's record follows that of the core before it. */
 bool hosts_are_valid(const struct metadata *m);
 
-/* ---- archive/archive_tables.c ---- */
+/* ---- membership_tables.c ---- */
 
-/* Fills `record`, which points into `a`. Returns it, or NULL if the state was never set. */
-Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__ArchiveRecord *record);
-int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record);
 /* Retires all cores of the node's host. */
 void tables_retire_node(struct metadata *m, uint32_t id);
 /* Frees the partition's move, if it has one. */
@@ -177,20 +195,14 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
 /* Restores the members of a partition that has just been added. Returns 0 or ERR_CORRUPT. */
 int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRecord *record);
 
-/* ---- archive/clone_job.c ---- */
+/* ---- clone_record.c ---- */
 
 bool clone_reserves_group(const struct metadata *m, uint64_t raft_group_id);
 bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id);
+/* Ends the running job with a message. */
+__attribute__((format(printf, 2, 3))) void clone_fail(struct metadata *m, const char *format, ...);
 /* Fails a running job that has a replica on the node. */
 void clone_note_retired(struct metadata *m, uint32_t node_id);
-
-/* ---- recovery_tables.c ---- */
-
-/* Fills `record`, which then points into `r`. Returns it, or NULL if there is nothing to store. */
-Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
-                                            Flotilla__RecoverySnapshot *record);
-int recovery_decode(struct recovery_tables *r,
-                    const Flotilla__RecoverySnapshot *record); /* 0 or ERR_CORRUPT */
 
 /* ---- loss_table.c ---- */
 
@@ -205,21 +217,7 @@ void losses_close(struct loss_table *t);
 /* Returns true if the command REPORT_LOSS would change the table. */
 bool losses_need_report(const struct metadata *m, const Flotilla__KnownLoss *report);
 
-/* ---- the functions in the table of commands.c ---- */
-
-/* access/access_apply.c */
-command_check_fn command_check_alter_user, command_check_seed_users, command_check_alter_key,
-    command_check_create_acls, command_check_delete_acls, command_check_set_permission,
-    command_check_delete_permission, command_check_alter_quota, command_check_assign_owner;
-command_apply_fn command_alter_user, command_seed_users, command_log_out, command_alter_key,
-    command_create_acls, command_delete_acls, command_set_permission, command_delete_permission,
-    command_alter_quota, command_assign_owner;
-
-/* archive/archive_tables.c */
-command_apply_fn command_set_archive, command_announce_cut;
-
-/* archive/clone_job.c */
-command_apply_fn command_change_clone;
+/* ---- the functions in the table of log/commands.c ---- */
 
 /* host_tables.c */
 command_apply_fn command_remove_core;
@@ -231,27 +229,5 @@ command_apply_fn command_report_loss, command_accept_loss, command_end_loss;
 /* membership_tables.c */
 command_apply_fn command_add_node, command_readmit_node, command_set_node_state, command_retire_nodes,
     command_set_targets, command_report_members, command_pause_balancer;
-
-/* metadata_apply.c */
-command_check_fn command_check_delete_records, command_check_drain_node;
-command_apply_fn command_register_node, command_create_topic, command_delete_topic, command_alter_topic,
-    command_delete_records, command_drain_node, command_allocate_producer_ids, command_raise_feature_level,
-    command_set_defaults, command_record_definitions_file;
-
-/* metadata_secrets.c */
-command_apply_fn command_encrypt_secrets;
-
-/* queues/queue_apply.c */
-command_apply_fn command_create_queue, command_alter_queue, command_put_move_task, command_delete_queue,
-    command_lift_fences, command_put_saved_cursor, command_end_owner, command_create_exchange,
-    command_alter_exchange, command_renew_exchange, command_delete_exchange, command_add_binding,
-    command_alter_subscription, command_remove_binding, command_create_vhost, command_alter_vhost,
-    command_delete_vhost, command_put_policy, command_alter_group;
-
-/* schemas/schema_apply.c */
-command_apply_fn command_change_schemas;
-
-/* node/cluster/metadata/recovery/recovery_tables.c */
-command_apply_fn command_recover, command_record_loss;
 
 #endif

@@ -1,6 +1,5 @@
 /* The table of topic settings, with their parsers and list operations. */
 #include "node/cluster/metadata/topic_config.h"
-#include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
@@ -619,4 +618,12 @@ int topic_config_resolve(const char *name, const char *current, enum topic_confi
         fits = snprintf(result, TOPIC_CONFIG_VALUE_MAX + 1, "%s", operand) <= TOPIC_CONFIG_VALUE_MAX;
     }
     return fits ? 0 : reject_value(key, operand, "the value would be too long", error);
+}
+
+bool schema_subject_name_is_valid(const char *name)
+{
+    size_t size = 0;
+    while ((unsigned char)name[size] >= ' ' && name[size] != '\x7f')
+        size++;
+    return name[size] == '\0' && size > 0 && size <= SCHEMA_SUBJECT_MAX;
 }

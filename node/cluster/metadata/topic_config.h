@@ -194,4 +194,7 @@ struct topic_config_entry {
 int topic_config_resolve(const char *name, const char *current, enum topic_config_operation operation,
                          const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], struct error *error);
 
+enum { SCHEMA_SUBJECT_MAX = 255 }; /* Bytes in the name of a subject of the schema registry. */
+bool schema_subject_name_is_valid(const char *name);
+
 #endif

@@ -1,6 +1,5 @@
 /* Derives a topic's configuration from its own settings and the cluster-wide defaults. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/queues/topic_subjects.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -96,28 +95,4 @@ void tables_set_management(struct topic_entry *topic, const struct management *m
 const struct defaults *metadata_defaults(const struct metadata *m)
 {
     return &m->defaults;
-}
-
-int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count)
-{
-    struct defaults defaults;
-    defaults_init(&defaults);
-    for (size_t i = 0; i < count; i++) {
-        if (defaults_set(&defaults, records[i]->name, records[i]->value, NULL) != 0) {
-            defaults_close(&defaults);
-            return ERR_INVALID_CONFIG;
-        }
-    }
-    defaults_close(&m->defaults);
-    m->defaults = defaults;
-    /* All topics count as changed, so their order stays the same and tables_note_change is not needed. */
-    for (size_t i = 0; i < m->stored_topics.count; i++) {
-        struct topic_meta *topic = &((struct topic_entry *)m->stored_topics.items[i])->meta;
-        topic->config = topic_effective_config(topic, &topic->settings, &m->defaults);
-        topic->changed = topic->changed_entirely = m->version + 1;
-    }
-    for (size_t i = 0; i < m->stored_topics.count; i++) {
-        tables_sync_stream_of(m, &((struct topic_entry *)m->stored_topics.items[i])->meta);
-    }
-    return 0;
 }

@@ -5,6 +5,7 @@
 #include "node/cluster/nodes/metadata_copy.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/log/metadata_log.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

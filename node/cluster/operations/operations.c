@@ -3,6 +3,7 @@
  * succeeds. A change of definitions also waits until no other node can miss it (peer_wait.h). Creating or
  * altering a topic then waits for its partition leaders, and draining waits until the node leads nothing. */
 #include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"

@@ -3,15 +3,16 @@
  * commands.
  *
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
- * (metadata/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
+ * (metadata/log/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
  * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
 #include "node/cluster/operations/queue_batches.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
-#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/log/metadata_log.h"
+#include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/shares/usage.h"
 #include "node/cluster/operations/operations.h"
 #include "node/cluster/role/role.h"
 #include "node/cluster/routing/peer_wait.h"

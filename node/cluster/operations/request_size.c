@@ -1,7 +1,10 @@
 /* Limits the size of controller requests, because their contents are sent to peers and stored in the metadata
  * log and in every snapshot. The limits do not apply to commands that are already committed. */
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/operations/partition_change.h"
 #include "node/cluster/operations/pending.h"
 #include "proto/error.h"

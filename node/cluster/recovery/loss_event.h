@@ -1,4 +1,4 @@
-/* Describes an event that may have lost records, for metadata/loss.h to apply. */
+/* Describes an event that may have lost records, for metadata/recovery/loss.h to apply. */
 #ifndef CLUSTER_RECOVERY_LOSS_EVENT_H
 #define CLUSTER_RECOVERY_LOSS_EVENT_H
 

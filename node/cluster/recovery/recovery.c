@@ -2,6 +2,7 @@
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/metadata/log/metadata_log.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/node_id.h"

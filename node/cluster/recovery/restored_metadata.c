@@ -2,7 +2,11 @@
  * consistent. The nodes and the replicas are then exchanged in the snapshot message. */
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/cluster/metadata/access/permissions.h"
+#include "node/cluster/metadata/archive/archive_tables.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/env/sabotage.h"
 #include "proto/arena.h"
@@ -115,13 +119,13 @@ static bool is_new_user(const struct access_merge *a, const char *name)
 {
     return metadata_user(a->host, name) != NULL && metadata_user(a->archived, name) == NULL &&
            !metadata_user_was_seeded(a->archived, name) &&
-           a->archived->access.seeded.count < SEEDED_NAMES_MAX;
+           a->archived->access->seeded.count < SEEDED_NAMES_MAX;
 }
 
 /* An archive without any user or rule has decided nothing about rights. */
 static bool keeps_rights_of(const struct access_merge *a, const char *name)
 {
-    const struct access_tables *t = &a->archived->access;
+    const struct access_tables *t = a->archived->access;
     return is_new_user(a, name) || t->users.count + t->seeded.count + acl_table_count(t->acls) == 0;
 }
 
@@ -135,7 +139,7 @@ static void put_password(struct metadata *m, const Flotilla__UserRecord *of_host
     user.password_changed = of_host->password_changed;
     if (archived == NULL)
         user.n_keys = 0;
-    access_tables_put_user(&m->access, &user);
+    access_tables_put_user(m->access, &user);
 }
 
 static bool overlaps_scope(const struct access_tables *t, const struct acl *rule)
@@ -150,16 +154,16 @@ static void add_rule(void *data, const struct acl *rule)
     const struct access_merge *a = data;
     /* A role that the archive lacks may have been deleted, and would apply to tokens again. */
     const char *user = acl_user_of(rule->principal);
-    if (keeps_rights_of(a, user != NULL ? user : "") && !overlaps_scope(&a->archived->access, rule))
-        (void)acl_table_add(a->result->access.acls, rule); /* Both clusters may have it. */
+    if (keeps_rights_of(a, user != NULL ? user : "") && !overlaps_scope(a->archived->access, rule))
+        (void)acl_table_add(a->result->access->acls, rule); /* Both clusters may have it. */
 }
 
 static void add_quota(void *data, const struct quota_meta *quota)
 {
     const struct access_merge *a = data;
     if (quota->entity.user != NULL && is_new_user(a, quota->entity.user) &&
-        access_tables_quota(&a->result->access, &quota->entity) == NULL)
-        access_tables_put_quota(&a->result->access, quota);
+        access_tables_quota(a->result->access, &quota->entity) == NULL)
+        access_tables_put_quota(a->result->access, quota);
 }
 
 static void add_access(struct metadata *m, const struct metadata *archived, const struct metadata *host,
@@ -167,31 +171,31 @@ static void add_access(struct metadata *m, const struct metadata *archived, cons
 {
     struct access_merge a = {m, archived, host};
     /* A session of the host must not pass for one of an archived user with the same name. */
-    for (size_t i = 0; i < m->access.users.count; i++)
-        ((Flotilla__UserRecord *)m->access.users.items[i])->password_changed = m->version;
-    for (size_t i = 0; i < host->access.users.count; i++) {
-        const Flotilla__UserRecord *user = host->access.users.items[i];
+    for (size_t i = 0; i < m->access->users.count; i++)
+        ((Flotilla__UserRecord *)m->access->users.items[i])->password_changed = m->version;
+    for (size_t i = 0; i < host->access->users.count; i++) {
+        const Flotilla__UserRecord *user = host->access->users.items[i];
         bool is_new = is_new_user(&a, user->name);
         if (is_new || strcmp(user->name, kept_user) == 0)
             put_password(m, user);
         for (size_t k = 0; is_new && k < user->n_keys; k++)
-            (void)access_tables_add_key(&m->access, user->name,
+            (void)access_tables_add_key(m->access, user->name,
                                         user->keys[k]); /* The archive may have the id. */
     }
-    for (size_t i = 0; i < host->access.seeded.count; i++)
-        access_tables_mark_seeded(&m->access, host->access.seeded.items[i]);
-    for (size_t i = 0; i < host->access.permissions.count; i++) {
-        const Flotilla__PermissionRecord *permission = host->access.permissions.items[i];
+    for (size_t i = 0; i < host->access->seeded.count; i++)
+        access_tables_mark_seeded(m->access, host->access->seeded.items[i]);
+    for (size_t i = 0; i < host->access->permissions.count; i++) {
+        const Flotilla__PermissionRecord *permission = host->access->permissions.items[i];
         if (keeps_rights_of(&a, permission->user))
-            (void)permissions_put(&m->access, permission);
+            (void)permissions_put(m->access, permission);
     }
-    acl_table_each(host->access.acls, NULL, add_rule, &a);
+    acl_table_each(host->access->acls, NULL, add_rule, &a);
     metadata_each_quota(host, add_quota, &a);
     /* The archive lacks the later logouts of its cluster, so only the host's sessions remain valid. */
-    browser_sessions_copy(&m->access.sessions, &host->access.sessions);
-    if (!m->access.has_salt_secret) {
-        m->access.has_salt_secret = host->access.has_salt_secret;
-        memcpy(m->access.salt_secret, host->access.salt_secret, SALT_SECRET_SIZE);
+    browser_sessions_copy(&m->access->sessions, &host->access->sessions);
+    if (!m->access->has_salt_secret) {
+        m->access->has_salt_secret = host->access->has_salt_secret;
+        memcpy(m->access->salt_secret, host->access->salt_secret, SALT_SECRET_SIZE);
     }
 }
 
@@ -216,9 +220,9 @@ static void skip_ids(struct metadata *m, const struct metadata *host, const Flot
     m->next_group_id = beyond(m->next_group_id, host->next_group_id);
     m->next_producer_id =
         (int64_t)merged((uint64_t)m->next_producer_id, (uint64_t)host->next_producer_id, loss);
-    m->queues.last_queue_id = merged(m->queues.last_queue_id, host->queues.last_queue_id, loss);
-    if (m->schemas.last_id < host->schemas.last_id)
-        m->schemas.last_id = host->schemas.last_id;
+    m->queues->last_queue_id = merged(m->queues->last_queue_id, host->queues->last_queue_id, loss);
+    if (m->schemas->last_id < host->schemas->last_id)
+        m->schemas->last_id = host->schemas->last_id;
     m->recovery.restored_producer_id = m->next_producer_id;
     m->recovery.count = 0;
     m->recovery.first_node_id = host->recovery.first_node_id;
@@ -255,8 +259,8 @@ static void merge_cluster_record(struct metadata *m, const struct metadata *host
 
 static void adapt(struct metadata *m, const struct metadata *host)
 {
-    while (m->queues.transient.count > 0)
-        tables_remove_queue(m, m->queues.transient.items[m->queues.transient.count - 1], NULL);
+    while (m->queues->transient.count > 0)
+        tables_remove_queue(m, m->queues->transient.items[m->queues->transient.count - 1], NULL);
     m->feature_level = host->feature_level;
     merge_cluster_record(m, host);
     losses_drop_unfinished(&m->losses); /* They describe replicas that the restore replaces. */

@@ -1,4 +1,5 @@
 /* Derives the next step of a recovery from the survivors' responses. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"

@@ -1,6 +1,7 @@
 /* Enforces and reports the cluster's role; see role.h. */
 #include "node/cluster/role/role.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_tracking.h"
 #include "node/cluster/role/role_outlook.h"

@@ -2,6 +2,7 @@
 #include "node/service/groups/group_fair_share.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/shares/usage.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/metadata_view.h"

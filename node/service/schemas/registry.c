@@ -5,6 +5,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/limit_usage.h"
 #include "node/service/metadata_view.h"
@@ -241,7 +242,7 @@ static bool is_within_share(const struct schema_op *op)
         key.version = change->version > 0 ? change->version : latest != NULL ? latest->version + 1 : 1;
         bytes += schema_version_cost(&change->schema);
         /* Subjects share the text of equal schemas. */
-        bytes += schema_tables_find(&m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
+        bytes += schema_tables_find(m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
     }
     const struct charged_creation creation = {
         .kind = CREATES_SCHEMA,

@@ -3,6 +3,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/service/addresses.h"
 #include "proto/crc32c.h"
 #include "tests/sim/checkers/probe.h"

@@ -5,6 +5,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/upgrade/upgrade.h"

@@ -4,8 +4,10 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/operations/queue_batches.h"
 #include "node/env/limit_usage.h"
 #include "proto/amqp/json.h"
@@ -321,7 +323,7 @@ static void test_old_declaration_keeps_its_meaning_until_its_settings_are_remove
     record.name = (char *)"q";
     record.declaration = (ProtobufCBinaryData){plan.declaration.size, plan.declaration.data};
     assert_int_equal(tables_add_queue(m, &record), 0);
-    struct queue_entry *q = tables_queue_by_id(&m->queues, 1);
+    struct queue_entry *q = tables_queue_by_id(m->queues, 1);
     assert_upgraded(&q->meta.settings, true);
     assert_int_equal(q->meta.set_count, 2);
 
@@ -618,7 +620,7 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
     assert_int_equal(metadata_policy(metadata(), "/", "all", false)->exchange_count, EXCHANGES + 5);
 
     /* The refresh begins with the exchanges, and pauses after the slices of the commands. */
-    tables_vhost(&metadata()->queues, "/")->next_object = 0;
+    tables_vhost(metadata()->queues, "/")->next_object = 0;
     env_timer_start(nodes.env, &batches_of(nodes.nodes[0]->cluster)->refresh_timer, 3000 * NS_PER_MS,
                     on_pause_over);
     for (int i = 0; i < 2; i++)

@@ -2,6 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/partition/partition.h"

@@ -7,6 +7,7 @@
 #include "node/cluster/common/context.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/upgrade/upgrade.h"
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"

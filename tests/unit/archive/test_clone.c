@@ -1,6 +1,7 @@
 /* Tests the restore of one topic or queue on three simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/archive/backup/backup.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/restored_metadata.h"

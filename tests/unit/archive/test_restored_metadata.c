@@ -1,4 +1,7 @@
 /* Tests the metadata of a restored cluster, and that ordinary nodes run on it and on the filler's logs. */
+#include "node/cluster/metadata/log/metadata_secrets.h"
+#include "node/cluster/metadata/log/state_machine.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -159,7 +162,7 @@ static void add_transient_queue(struct metadata *m)
     queue.owner_node_id = 7;
     binding.source = "amq.fanout";
     assert_int_equal(tables_add_queue(m, &queue), 0);
-    assert_int_equal(tables_add_binding(&m->queues, &binding), 0);
+    assert_int_equal(tables_add_binding(m->queues, &binding), 0);
 }
 
 static void test_nothing_refers_to_the_old_nodes(void **state)
@@ -185,7 +188,7 @@ static void test_nothing_refers_to_the_old_nodes(void **state)
     assert_int_equal(metadata_next_node_id(m), 3);
     assert_false(metadata_node_is_retired(m, 2));
     assert_null(metadata_queue(m, VHOST_DEFAULT, "replies"));
-    assert_int_equal(m->queues.binding_count, 0);
+    assert_int_equal(m->queues->binding_count, 0);
     assert_true(metadata_archive(m)->is_paused);
     metadata_destroy(m);
 }
@@ -196,7 +199,7 @@ static void test_ids_skip_those_of_both_clusters(void **state)
     const uint64_t large = UINT64_C(1) << 40, skipped = UINT64_C(1) << 32;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     m->next_producer_id = (int64_t)large;
-    m->queues.last_queue_id = large;
+    m->queues->last_queue_id = large;
     host->version = host->next_group_id = large;
     m = restore(m, host);
     assert_true(metadata_next_producer_id(m) >= (int64_t)(large + skipped));
@@ -222,10 +225,10 @@ static void add_user(struct metadata *m, const char *name, const char *password,
     key.secret = secret;
     memset(key.id + strlen(key.id), key_letter, ACCESS_KEY_ID_LENGTH - strlen(key.id));
     memset(key.secret, 'a', ACCESS_KEY_SECRET_LENGTH);
-    access_tables_put_user(&m->access, &user);
-    assert_true(access_tables_add_key(&m->access, name, &key));
-    acl_table_add(m->access.acls, &rule);
-    m->access.has_salt_secret = true;
+    access_tables_put_user(m->access, &user);
+    assert_true(access_tables_add_key(m->access, name, &key));
+    acl_table_add(m->access->acls, &rule);
+    m->access->has_salt_secret = true;
 }
 
 static void test_host_adds_only_users_that_the_archive_never_had(void **state)
@@ -247,10 +250,10 @@ static void test_host_adds_only_users_that_the_archive_never_had(void **state)
         const struct quota_meta quota = {{.user_scope = QUOTA_NAMED, .user = name}, {1000}, 0};
         add_user(m, users[i].is_archived ? name : "other", "archived", 'A');
         if (users[i].password == NULL)
-            access_tables_put_user(&m->access, &(Flotilla__UserRecord){.name = (char *)name});
+            access_tables_put_user(m->access, &(Flotilla__UserRecord){.name = (char *)name});
         add_user(host, name, "of-host", 'B');
-        acl_table_add(host->access.acls, &rule);
-        access_tables_put_quota(&host->access, &quota);
+        acl_table_add(host->access->acls, &rule);
+        access_tables_put_quota(host->access, &quota);
         const struct metadata *winner =
             users[i].password != NULL && strcmp(users[i].password, "archived") == 0 ? m : host;
         const struct scram_verifier wanted = user_verifier(metadata_user(winner, name), SCRAM_SHA_256);
@@ -259,7 +262,7 @@ static void test_host_adds_only_users_that_the_archive_never_had(void **state)
         m = restore(m, host);
         assert_int_equal(metadata_secrets(m)->key_id, 11);
         assert_int_equal(acl_table_count(metadata_acls(m)), 1 + !users[i].is_archived);
-        assert_int_equal(access_tables_quota(&m->access, &quota.entity) == NULL, users[i].is_archived);
+        assert_int_equal(access_tables_quota(m->access, &quota.entity) == NULL, users[i].is_archived);
         const Flotilla__UserRecord *user = metadata_user(m, name);
         assert_int_equal(user == NULL, users[i].password == NULL);
         if (user != NULL) {
@@ -289,11 +292,11 @@ static void test_roles_come_only_from_the_archive(void **state)
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     struct acl rule = rule_of_app("q"), membership = acl_membership("User:app", "archived");
     rule.principal = "Role:archived";
-    acl_table_add(m->access.acls, &rule);
-    acl_table_add(m->access.acls, &membership);
+    acl_table_add(m->access->acls, &rule);
+    acl_table_add(m->access->acls, &membership);
     add_user(host, "new", "any", 'B');
     rule.principal = "Role:new";
-    acl_table_add(host->access.acls, &rule);
+    acl_table_add(host->access->acls, &rule);
     m = restore(m, host);
     assert_true(acl_table_allows(
         metadata_acls(m), &(struct access_request){"app", "::1", ACL_READ, ACL_QUEUE, "q", NULL}, NULL));
@@ -308,14 +311,14 @@ static void test_host_adds_no_scope_that_overlaps_an_archived_one(void **state)
     (void)state;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     struct acl rule = {ACL_SCOPE, ACL_LITERAL, "s.", "User:old", "*", ACL_ALTER, ACL_ALLOW};
-    acl_table_add(m->access.acls, &rule);
-    access_tables_put_quota(&m->access,
+    acl_table_add(m->access->acls, &rule);
+    access_tables_put_quota(m->access,
                             &(struct quota_meta){{.user_scope = QUOTA_NAMED, .user = "Scope:q."}, {1000}, 0});
     add_user(host, "new", "any", 'B');
     rule.principal = "User:new";
     for (size_t i = 0; i < sizeof scopes / sizeof scopes[0]; i++) {
         rule.name = scopes[i];
-        acl_table_add(host->access.acls, &rule);
+        acl_table_add(host->access->acls, &rule);
     }
     m = restore(m, host);
     assert_int_equal(acl_table_count(metadata_acls(m)), 3);
@@ -341,7 +344,7 @@ static void set_permission(struct metadata *m, const char *name, const char *que
         assert_int_equal(
             command_set_permission(m, METADATA_COMMAND(SET_PERMISSION, .set_permission = &record)), 0);
     else
-        permissions_remove(&m->access, &record);
+        permissions_remove(m->access, &record);
 }
 
 static void import_app(struct metadata *m, const char *digest, char key_letter)
@@ -354,7 +357,7 @@ static void import_app(struct metadata *m, const char *digest, char key_letter)
     Flotilla__ImportedPasswordRecord record = imported_encode(&imported, &verifier);
     user.n_verifiers = 0;
     user.imported = &record;
-    access_tables_put_user(&m->access, &user);
+    access_tables_put_user(m->access, &user);
 }
 
 /* A restore passes through snapshots, so this also tests that they hold all of these. */
@@ -374,14 +377,14 @@ static void test_hashes_permissions_and_policies_survive(void **state)
     set_permission(m, "a", "archived");
     set_permission(m, "b", "contested");
     set_permission(host, "b", "of-host");
-    acl_table_add(m->access.acls, &by_hand);
+    acl_table_add(m->access->acls, &by_hand);
     set_permission(m, "c", "by-hand");
     Flotilla__VhostRecord vhost = FLOTILLA__VHOST_RECORD__INIT;
     vhost.name = "/";
     vhost.default_queue_type = "quorum";
-    assert_int_equal(tables_update_vhost(&m->queues, &vhost), 0);
+    assert_int_equal(tables_update_vhost(m->queues, &vhost), 0);
     vhost.default_queue_type = "stream";
-    assert_int_equal(tables_update_vhost(&host->queues, &vhost), 0);
+    assert_int_equal(tables_update_vhost(host->queues, &vhost), 0);
     for (char digest[] = "a"; digest[0] <= 'z'; digest[0]++)
         for (int attempt = 0; attempt < 2; attempt++)
             apply(m, NULL, METADATA_COMMAND(RECORD_DEFINITIONS_FILE, .record_definitions_file = digest));

@@ -1,7 +1,11 @@
 /* Tests the tables of commands and of controller requests, and the encoding of topics. The cases come from
  * the protobuf descriptors. */
 #include "node/cluster/controller/controller_request.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/log/command_table.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/operations/pending.h"
 #include "proto/error.h"
 #include <setjmp.h>
@@ -91,9 +95,9 @@ static void test_command_is_accepted_only_in_the_way_of_its_kind(void **state)
 static void check_role(struct metadata *m, const Flotilla__MetadataEntry *entry,
                        const struct command_type *type)
 {
-    m->archive = (struct archive_meta){.revision = 1, .is_frozen = true};
+    *m->archive = (struct archive_meta){.revision = 1, .is_frozen = true};
     assert_int_equal(apply(m, entry), ERR_NOT_PRIMARY);
-    m->archive = (struct archive_meta){.revision = 1, .role = ROLE_STANDBY};
+    *m->archive = (struct archive_meta){.revision = 1, .role = ROLE_STANDBY};
     if (type->in_any_role_if == NULL)
         assert_int_equal(apply(m, entry) != ERR_NOT_PRIMARY, type->in_any_role);
 }

@@ -1,5 +1,6 @@
 /* Tests the records of a host's cores in the metadata. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include <setjmp.h>

@@ -1,5 +1,6 @@
 /* Tests the table of known losses in the metadata. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/error.h"

@@ -1,4 +1,5 @@
 /* Tests the metadata state machine: commands, lookups, snapshots and feature levels. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,7 @@
 /* Tests the users, ACLs and quotas of the metadata state machine: commands, limits and snapshots. */
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include <setjmp.h>

@@ -1,6 +1,7 @@
 /* Tests the schema registry of the metadata state machine. The metadata passes through a snapshot after every
  * change, so each test also covers snapshots. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/operations/schema_changes.h"
 #include "node/env/limit_usage.h"

@@ -1,5 +1,6 @@
 /* Tests the metadata of moves, and the order of their steps. */
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/replicas/move_step.h"
 #include "proto/error.h"

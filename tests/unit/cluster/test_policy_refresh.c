@@ -1,6 +1,8 @@
 /* Tests that a change of a policy reaches a large virtual host in slices of limited work. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -75,8 +77,8 @@ static void put(const char *name, const char *pattern, unsigned targets, const c
 static size_t count_stale(void)
 {
     size_t count = 0;
-    for (size_t i = 0; i < m->queues.queues.count; i++)
-        count += metadata_queue_is_stale(m, ((const struct queue_meta *)m->queues.queues.items[i])->id);
+    for (size_t i = 0; i < m->queues->queues.count; i++)
+        count += metadata_queue_is_stale(m, ((const struct queue_meta *)m->queues->queues.items[i])->id);
     return count;
 }
 
@@ -90,7 +92,7 @@ static unsigned finish(void)
     }
     assert_int_equal(count_stale(), 0);
     assert_false(metadata_vhost_is_stale(m, "/"));
-    assert_null(tables_vhost(&m->queues, "/")->retired);
+    assert_null(tables_vhost(m->queues, "/")->retired);
     return slices;
 }
 
@@ -154,18 +156,18 @@ static void test_changes_during_a_refresh_reach_every_queue(void **state)
     put("a", NULL, POLICY_QUEUES, "2");
     assert_true(count_stale() > QUEUES / 2);
     for (uint64_t id = 1; id <= QUEUES; id += 7)
-        tables_remove_queue(m, tables_queue_by_id(&m->queues, id), NULL);
+        tables_remove_queue(m, tables_queue_by_id(m->queues, id), NULL);
     assert_false(metadata_queue_is_stale(m, add_queue("0")));
     const uint64_t version = metadata_queues_version(m);
     finish();
     assert_true(metadata_queues_version(m) > version);
-    for (size_t i = 0; i < m->queues.queues.count; i++) {
-        const struct queue_meta *q = m->queues.queues.items[i];
+    for (size_t i = 0; i < m->queues->queues.count; i++) {
+        const struct queue_meta *q = m->queues->queues.items[i];
         assert_int_equal(q->settings.max_length, q->name[strlen(q->name) - 1] == '0' ? 3 : 4);
     }
     assert_int_equal(metadata_policy(m, "/", "b", false)->queue_count +
                          metadata_policy(m, "/", "c", false)->queue_count,
-                     m->queues.queues.count);
+                     m->queues->queues.count);
 }
 
 static void test_routing_refreshes_a_stale_exchange(void **state)

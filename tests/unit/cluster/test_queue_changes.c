@@ -1,6 +1,7 @@
 /* Tests changes of definitions: batching, retries, private topics, transient queues, limits and snapshots. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/routing/lease_state.h"
 #include "node/env/limit_usage.h"

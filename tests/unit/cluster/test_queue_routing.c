@@ -1,4 +1,5 @@
 /* Tests exchanges, bindings and routing. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include "proto/error.h"
 #include "tests/unit/cluster/fixture.h"
 #include <stdio.h>

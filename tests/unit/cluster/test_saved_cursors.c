@@ -1,5 +1,7 @@
 /* Tests the versions, limits and snapshots of the saved cursors in the metadata. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
@@ -10,13 +12,13 @@
 
 enum { LIFETIME_MS = 100, VERSION = 7, USERS_PER_SCOPE = 100000 };
 
-static struct metadata m;
+static struct metadata *m;
 static Flotilla__PutSavedCursor change; /* The template for put. */
 
 static int set_up(void **state)
 {
     (void)state;
-    queue_tables_init(&m.queues);
+    m = metadata_create();
     flotilla__put_saved_cursor__init(&change);
     return 0;
 }
@@ -24,7 +26,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    queue_tables_close(&m.queues);
+    metadata_destroy(m);
     return 0;
 }
 
@@ -37,7 +39,7 @@ static int put(uint64_t user, uint64_t consumer)
     b.version = VERSION;
     b.expires_ms = change.time_ms + LIFETIME_MS;
     change.saved_cursor = &b;
-    return saved_cursors_apply(&m, &change);
+    return saved_cursors_apply(m, &change);
 }
 
 static bool has(const struct metadata *in, uint64_t user, uint64_t consumer)
@@ -56,7 +58,7 @@ static void test_change_of_another_version_is_rejected(void **state)
     assert_int_equal(put(1, 1), 0);
     change.deletes = false;
     assert_int_equal(put(1, 1), ERR_CONFLICT);
-    assert_false(has(&m, 1, 1));
+    assert_false(has(m, 1, 1));
 }
 
 static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void **state)
@@ -73,7 +75,7 @@ static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void
     assert_int_equal(put(2, 0), 0);
     change.time_ms++;
     assert_int_equal(put(1, limit_value(NULL, LIMIT_USER_SAVED_CURSORS)), 0);
-    assert_true(has(&m, 0, 0) && !has(&m, 1, 5));
+    assert_true(has(m, 0, 0) && !has(m, 1, 5));
 }
 
 static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void **state)
@@ -84,7 +86,7 @@ static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void
     assert_int_equal(put(0, 1), ERR_TOO_LARGE);
     change.time_ms = LIFETIME_MS;
     assert_int_equal(put(0, 1), 0);
-    assert_int_equal(m.queues.saved_cursors.count, limit_value(NULL, LIMIT_SAVED_CURSORS));
+    assert_int_equal(m->queues->saved_cursors.count, limit_value(NULL, LIMIT_SAVED_CURSORS));
 }
 
 static void test_users_of_a_scope_have_one_limit(void **state)
@@ -101,16 +103,15 @@ static void test_users_of_a_scope_have_one_limit(void **state)
 
 static void test_snapshot_keeps_saved_cursors(void **state)
 {
-    static struct metadata copy;
+    struct metadata *copy = metadata_create();
     Flotilla__QueuesSnapshot snapshot;
     (void)state;
     assert_int_equal(put(1, 2), 0);
-    queues_pack_init(&snapshot, &m.queues);
-    queue_tables_init(&copy.queues);
-    assert_int_equal(queue_tables_restore(&copy, &snapshot), 0);
-    assert_true(has(&copy, 1, 2));
+    queues_pack_init(&snapshot, m->queues);
+    assert_int_equal(queue_tables_restore(copy, &snapshot), 0);
+    assert_true(has(copy, 1, 2));
     queues_pack_close(&snapshot);
-    queue_tables_close(&copy.queues);
+    metadata_destroy(copy);
 }
 
 int main(void)

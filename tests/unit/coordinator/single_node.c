@@ -3,6 +3,7 @@
 
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_event.h"

@@ -1,11 +1,12 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/clock/wall_steps.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/replicas/leadership.h"
-#include "node/consensus/image.h"
 #include "node/consensus/full_follower.h"
+#include "node/consensus/image.h"
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/cluster/role/role.h"

@@ -1,5 +1,6 @@
 #include "tests/unit/queue/helper_engine.h"
 
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/env/env_ops.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/log/holes.h"

@@ -2,6 +2,7 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/operations/schema_changes.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/error.h"

@@ -1,5 +1,7 @@
 /* Tests compiled schemas against real resources: concurrent threads, their stacks, and the heap. */
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/service/schemas/compiler.h"
 #include "proto/error.h"
 #include "proto/util/thread.h"
@@ -51,8 +53,8 @@ static const struct schema_meta *store(struct metadata *m, enum schema_type type
 {
     struct bytes text = expand(t);
     const struct schema_meta *stored =
-        schema_tables_put(&m->schemas, &(struct schema_meta){m->schemas.last_id + 1, type, (char *)text.data,
-                                                             text.size, NULL, 0});
+        schema_tables_put(m->schemas, &(struct schema_meta){m->schemas->last_id + 1, type, (char *)text.data,
+                                                            text.size, NULL, 0});
     bytes_close(&text);
     return stored;
 }

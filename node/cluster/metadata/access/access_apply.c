@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/env/sabotage.h"
 #include "node/security/names.h"
 #include "proto/error.h"
@@ -13,23 +14,23 @@
 
 bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return !m->access.has_salt_secret &&
+    return !m->access->has_salt_secret &&
            (command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_USER ||
             command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_SEED_USERS);
 }
 
 static int check_salt_secret(const struct command_check *c, const Flotilla__MetadataCommand *command)
 {
-    if (c->m->access.has_salt_secret || command->salt_secret.len == SALT_SECRET_SIZE)
+    if (c->m->access->has_salt_secret || command->salt_secret.len == SALT_SECRET_SIZE)
         return 0;
     return command_reject(c, ERR_INVALID_ARGUMENT, "the first change of users has no salt secret");
 }
 
 static void store_salt_secret(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    if (!m->access.has_salt_secret)
-        memcpy(m->access.salt_secret, command->salt_secret.data, SALT_SECRET_SIZE);
-    m->access.has_salt_secret = true;
+    if (!m->access->has_salt_secret)
+        memcpy(m->access->salt_secret, command->salt_secret.data, SALT_SECRET_SIZE);
+    m->access->has_salt_secret = true;
 }
 
 /* Returns the user as it is after a change with a valid name and valid credentials. `d` is its storage. */
@@ -144,7 +145,7 @@ int command_alter_user(struct metadata *m, const Flotilla__MetadataCommand *comm
 {
     const Flotilla__AlterUser *change = command->alter_user;
     struct user_draft draft;
-    access_tables_put_user(&m->access, altered_user(m, change, &draft));
+    access_tables_put_user(m->access, altered_user(m, change, &draft));
     store_salt_secret(m, command);
     return 0;
 }
@@ -166,8 +167,8 @@ int command_seed_users(struct metadata *m, const Flotilla__MetadataCommand *comm
         Flotilla__UserRecord user = *list->users[i];
         user.created = user.password_changed = m->version + 1;
         if (!metadata_user_was_seeded(m, user.name) && metadata_user(m, user.name) == NULL)
-            access_tables_put_user(&m->access, &user);
-        access_tables_mark_seeded(&m->access, user.name);
+            access_tables_put_user(m->access, &user);
+        access_tables_mark_seeded(m->access, user.name);
     }
     browser_sessions_add_key(m, list->session_key);
     store_salt_secret(m, command);
@@ -176,7 +177,7 @@ int command_seed_users(struct metadata *m, const Flotilla__MetadataCommand *comm
 
 int command_log_out(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    browser_sessions_log_out(&m->access.sessions, command->log_out);
+    browser_sessions_log_out(&m->access->sessions, command->log_out);
     return 0;
 }
 
@@ -203,7 +204,7 @@ int command_check_alter_key(const struct command_check *c, const Flotilla__Metad
         return 0; /* A client repeats its request after a lost response. */
     if (former != NULL)
         return command_reject(c, ERR_EXISTS, "another access key has this id");
-    if (c->m->access.keys.count >= metadata_limit(c->m, LIMIT_ACCESS_KEYS))
+    if (c->m->access->keys.count >= metadata_limit(c->m, LIMIT_ACCESS_KEYS))
         return command_reject_at_limit(c, LIMIT_ACCESS_KEYS);
     if (user->n_keys == USER_KEYS_MAX)
         return command_reject(
@@ -217,9 +218,9 @@ int command_alter_key(struct metadata *m, const Flotilla__MetadataCommand *comma
 {
     const Flotilla__AlterKey *change = command->alter_key;
     if (change->remove)
-        access_tables_replace_key(&m->access, change->key->id, NULL);
+        access_tables_replace_key(m->access, change->key->id, NULL);
     else
-        (void)access_tables_add_key(&m->access, change->user, change->key);
+        (void)access_tables_add_key(m->access, change->user, change->key);
     return 0;
 }
 
@@ -242,12 +243,13 @@ static bool exceeds_user_roles(const struct metadata *m, const Flotilla__AclList
     bool exceeds = false;
     for (size_t i = 0; i < list->n_rules && !exceeds; i++) {
         const struct acl rule = acl_decode(list->rules[i]);
-        if (rule.operation != ACL_ASSUME || acl_table_contains(m->access.acls, &rule))
+        if (rule.operation != ACL_ASSUME || acl_table_contains(m->access->acls, &rule))
             continue;
         const char *user = acl_user_of(rule.principal);
         (void)acl_table_add(added, &rule);
-        exceeds = acl_table_membership_count(m->access.acls, user) + acl_table_membership_count(added, user) >
-                  metadata_limit(m, LIMIT_USER_ROLES);
+        exceeds =
+            acl_table_membership_count(m->access->acls, user) + acl_table_membership_count(added, user) >
+            metadata_limit(m, LIMIT_USER_ROLES);
     }
     acl_table_destroy(added);
     return exceeds;
@@ -256,8 +258,8 @@ static bool exceeds_user_roles(const struct metadata *m, const Flotilla__AclList
 /* A user has one share and one common quota, so it must not be in two scopes. */
 static int check_scope(const struct command_check *c, const struct scope_set *added, const char *name)
 {
-    const struct scope_set *const sets[] = {added, acl_table_scopes(c->m->access.acls),
-                                            &c->m->access.limited_scopes};
+    const struct scope_set *const sets[] = {added, acl_table_scopes(c->m->access->acls),
+                                            &c->m->access->limited_scopes};
     for (size_t i = 0; i < sizeof(sets) / sizeof(sets[0]); i++) {
         const struct scope *other = scope_set_overlap(sets[i], name);
         if (other != NULL)
@@ -291,7 +293,7 @@ int command_check_create_acls(const struct command_check *c, const Flotilla__Met
         rc = check_scopes(c, list);
     if (rc != 0)
         return rc;
-    const struct acl_table *acls = c->m->access.acls;
+    const struct acl_table *acls = c->m->access->acls;
     size_t added = 0, added_bytes = 0;
     for (size_t i = 0; i < list->n_rules; i++) {
         const struct acl rule = acl_decode(list->rules[i]);
@@ -314,14 +316,14 @@ static void apply_acls(struct metadata *m, const Flotilla__AclList *list,
         const struct acl rule = acl_decode(list->rules[i]);
         if (rule.resource != ACL_ROLE || change == acl_table_add || m->env == NULL ||
             !env_sabotaged(m->env, SABOTAGE_ROLE_KEPT))
-            (void)change(m->access.acls, &rule);
+            (void)change(m->access->acls, &rule);
     }
 }
 
 int command_create_acls(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     apply_acls(m, command->create_acls, acl_table_add);
-    permissions_mark_explicit(&m->access, command->create_acls);
+    permissions_mark_explicit(m->access, command->create_acls);
     return 0;
 }
 
@@ -356,7 +358,7 @@ int command_check_set_permission(const struct command_check *c, const Flotilla__
 
 int command_set_permission(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    permission_add_rules(permissions_put(&m->access, command->set_permission), false, m->access.acls);
+    permission_add_rules(permissions_put(m->access, command->set_permission), false, m->access->acls);
     return 0;
 }
 
@@ -372,7 +374,7 @@ int command_check_delete_permission(const struct command_check *c, const Flotill
 
 int command_delete_permission(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    permissions_remove(&m->access, command->delete_permission);
+    permissions_remove(m->access, command->delete_permission);
     return 0;
 }
 
@@ -384,7 +386,7 @@ static struct quota_meta altered_quota(const struct metadata *m, const Flotilla_
     const bool changes[QUOTA_KINDS] = {
         [QUOTA_PRODUCE] = change->changes_produce, [QUOTA_FETCH] = change->changes_fetch};
     struct quota_meta quota = quota_decode(change->quota);
-    const struct quota_meta *former = access_tables_quota(&m->access, &quota.entity);
+    const struct quota_meta *former = access_tables_quota(m->access, &quota.entity);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         if (!changes[kind])
             quota.bytes_per_s[kind] = former != NULL ? former->bytes_per_s[kind] : 0;
@@ -409,7 +411,7 @@ int command_check_alter_quota(const struct command_check *c, const Flotilla__Met
     bool has_limit = quota.storage_bytes != 0 || quota.bytes_per_s[QUOTA_PRODUCE] != 0 ||
                      quota.bytes_per_s[QUOTA_FETCH] != 0;
     if (has_limit && metadata_quota_count(c->m) >= metadata_limit(c->m, LIMIT_QUOTAS) &&
-        access_tables_quota(&c->m->access, &quota.entity) == NULL)
+        access_tables_quota(c->m->access, &quota.entity) == NULL)
         return command_reject_at_limit(c, LIMIT_QUOTAS);
     const char *scope = scope_of_account(quota.entity.user);
     return has_limit && scope != NULL ? check_scope(c, &(struct scope_set){0}, scope) : 0;
@@ -419,7 +421,7 @@ int command_alter_quota(struct metadata *m, const Flotilla__MetadataCommand *com
 {
     const Flotilla__AlterQuota *change = command->alter_quota;
     const struct quota_meta quota = altered_quota(m, change);
-    access_tables_put_quota(&m->access, &quota);
+    access_tables_put_quota(m->access, &quota);
     return 0;
 }
 
@@ -443,7 +445,7 @@ int command_assign_owner(struct metadata *m, const Flotilla__MetadataCommand *co
 {
     const Flotilla__AssignOwner *change = command->assign_owner;
     if (change->vhost[0] != '\0') {
-        struct queue_entry *q = tables_queue(tables_vhost(&m->queues, change->vhost), change->name);
+        struct queue_entry *q = tables_queue(tables_vhost(m->queues, change->vhost), change->name);
         Flotilla__QueueRecord record = *q->record;
         record.user = change->user;
         (void)tables_update_queue(m, q, &record);

@@ -6,6 +6,7 @@
 #include "node/base/sorted_set.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
+#include "node/cluster/metadata/metadata_tables.h"
 
 enum { RECENT_CHANGES_MAX = 1024 };
 
@@ -65,5 +66,14 @@ void access_pack_init(struct access_pack *pack, const struct access_tables *t);
 void access_pack_close(struct access_pack *pack);
 /* Fills empty tables from a snapshot. Returns 0 or ERR_CORRUPT. */
 int access_tables_restore(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot);
+
+/* ---- access_apply.c ---- */
+
+command_check_fn command_check_alter_user, command_check_seed_users, command_check_alter_key,
+    command_check_create_acls, command_check_delete_acls, command_check_set_permission,
+    command_check_delete_permission, command_check_alter_quota, command_check_assign_owner;
+command_apply_fn command_alter_user, command_seed_users, command_log_out, command_alter_key,
+    command_create_acls, command_delete_acls, command_set_permission, command_delete_permission,
+    command_alter_quota, command_assign_owner;
 
 #endif

@@ -1,4 +1,5 @@
 /* Stores the session keys and the logouts. Both lists are short, so every search is linear. */
+#include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -7,7 +8,7 @@
 
 const struct browser_sessions *metadata_browser_sessions(const struct metadata *m)
 {
-    return &m->access.sessions;
+    return &m->access->sessions;
 }
 
 void browser_sessions_close(struct browser_sessions *t)
@@ -20,7 +21,7 @@ void browser_sessions_close(struct browser_sessions *t)
 
 const struct session_key *metadata_session_key(const struct metadata *m, uint64_t key_id, int64_t replaced_ms)
 {
-    const struct browser_sessions *t = &m->access.sessions;
+    const struct browser_sessions *t = &m->access->sessions;
     const struct session_key *found = NULL;
     for (size_t i = 0; i < t->key_count; i++) {
         const struct session_key *key = &t->keys[i];
@@ -49,7 +50,7 @@ static struct session_key decode_key(const Flotilla__SessionKeyRecord *record)
 
 void browser_sessions_add_key(struct metadata *m, const Flotilla__SessionKeyRecord *record)
 {
-    struct browser_sessions *t = &m->access.sessions;
+    struct browser_sessions *t = &m->access->sessions;
     if (record == NULL || record->public_key.len != SESSION_KEY_SIZE)
         return;
     const struct session_key key = decode_key(record);

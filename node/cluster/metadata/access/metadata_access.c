@@ -1,6 +1,7 @@
 /* Stores the users, ACLs and quotas of the cluster metadata, and implements the lookups. */
 #include "node/cluster/metadata/access/permissions.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/security/names.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -34,7 +35,7 @@ void access_tables_close(struct access_tables *t)
 
 uint64_t metadata_access_version(const struct metadata *m)
 {
-    return m->access.version;
+    return m->access->version;
 }
 
 /* ---- users ---- */
@@ -113,56 +114,56 @@ void access_tables_mark_seeded(struct access_tables *t, const char *name)
 
 const Flotilla__UserRecord *metadata_user(const struct metadata *m, const char *name)
 {
-    return sorted_set_find(&m->access.users, name, compare_user);
+    return sorted_set_find(&m->access->users, name, compare_user);
 }
 
 void metadata_each_user(const struct metadata *m, void (*each)(void *data, const Flotilla__UserRecord *user),
                         void *data)
 {
-    for (size_t i = 0; i < m->access.users.count; i++)
-        each(data, m->access.users.items[i]);
+    for (size_t i = 0; i < m->access->users.count; i++)
+        each(data, m->access->users.items[i]);
 }
 
 size_t metadata_user_count(const struct metadata *m)
 {
-    return m->access.users.count;
+    return m->access->users.count;
 }
 
 const struct user_key *metadata_access_key(const struct metadata *m, const char *id)
 {
-    return sorted_set_find(&m->access.keys, id, compare_key);
+    return sorted_set_find(&m->access->keys, id, compare_key);
 }
 
 bool metadata_user_was_seeded(const struct metadata *m, const char *name)
 {
-    return sorted_set_find(&m->access.seeded, name, compare_text) != NULL;
+    return sorted_set_find(&m->access->seeded, name, compare_text) != NULL;
 }
 
 const uint8_t *metadata_salt_secret(const struct metadata *m)
 {
-    return m->access.has_salt_secret ? m->access.salt_secret : NULL;
+    return m->access->has_salt_secret ? m->access->salt_secret : NULL;
 }
 
 /* ---- ACLs ---- */
 
 const struct acl_table *metadata_acls(const struct metadata *m)
 {
-    return m->access.acls;
+    return m->access->acls;
 }
 
 const char *metadata_account(const struct metadata *m, const char *user)
 {
     if (user == NULL)
         return NULL;
-    const struct scope *s = scope_set_of_member(acl_table_scopes(m->access.acls), user);
+    const struct scope *s = scope_set_of_member(acl_table_scopes(m->access->acls), user);
     if (s == NULL)
-        s = scope_set_of_member(&m->access.limited_scopes, user);
+        s = scope_set_of_member(&m->access->limited_scopes, user);
     return s != NULL ? s->account : user;
 }
 
 uint64_t metadata_accounts_digest(const struct metadata *m)
 {
-    return acl_table_scopes(m->access.acls)->digest + m->access.limited_scopes.digest;
+    return acl_table_scopes(m->access->acls)->digest + m->access->limited_scopes.digest;
 }
 
 /* ---- quotas ---- */
@@ -240,7 +241,7 @@ void access_tables_put_quota(struct access_tables *t, const struct quota_meta *q
 const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
                                             const char *client_id)
 {
-    const struct access_tables *t = &m->access;
+    const struct access_tables *t = m->access;
     if (t->quotas.count == 0)
         return NULL;
     for (unsigned user_scope = QUOTA_SCOPES; user_scope-- > 0;) {
@@ -259,17 +260,17 @@ const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota
 const struct quota_meta *metadata_scope_quota(const struct metadata *m, enum quota_kind kind,
                                               const char *user)
 {
-    const struct scope *s = user != NULL ? scope_set_of_member(&m->access.limited_scopes, user) : NULL;
+    const struct scope *s = user != NULL ? scope_set_of_member(&m->access->limited_scopes, user) : NULL;
     if (s == NULL)
         return NULL;
     const struct quota_meta *quota =
-        access_tables_quota(&m->access, &(struct quota_entity){QUOTA_NAMED, .user = s->account});
+        access_tables_quota(m->access, &(struct quota_entity){QUOTA_NAMED, .user = s->account});
     return quota_limit(quota, kind) != 0 ? quota : NULL;
 }
 
 bool metadata_has_storage_quotas(const struct metadata *m)
 {
-    const unsigned(*counts)[QUOTA_SCOPES] = m->access.quota_counts[QUOTA_STORAGE];
+    const unsigned(*counts)[QUOTA_SCOPES] = m->access->quota_counts[QUOTA_STORAGE];
     return counts[QUOTA_DEFAULT][QUOTA_UNUSED] + counts[QUOTA_NAMED][QUOTA_UNUSED] > 0;
 }
 
@@ -289,11 +290,11 @@ const char *metadata_topic_owner(const struct metadata *m, const struct topic_me
 void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),
                          void *data)
 {
-    for (size_t i = 0; i < m->access.quotas.count; i++)
-        each(data, m->access.quotas.items[i]);
+    for (size_t i = 0; i < m->access->quotas.count; i++)
+        each(data, m->access->quotas.items[i]);
 }
 
 size_t metadata_quota_count(const struct metadata *m)
 {
-    return m->access.quotas.count;
+    return m->access->quotas.count;
 }

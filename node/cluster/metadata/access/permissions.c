@@ -36,8 +36,8 @@ const Flotilla__PermissionRecord *metadata_permission_at(const struct metadata *
                                                          size_t index)
 {
     if (user != NULL)
-        return of_user(&m->access, user, index);
-    return index < m->access.permissions.count ? m->access.permissions.items[index] : NULL;
+        return of_user(m->access, user, index);
+    return index < m->access->permissions.count ? m->access->permissions.items[index] : NULL;
 }
 
 const Flotilla__PermissionRecord *metadata_permission(const struct metadata *m, const char *user,
@@ -46,7 +46,7 @@ const Flotilla__PermissionRecord *metadata_permission(const struct metadata *m, 
 {
     const Flotilla__PermissionRecord key = {
         .user = (char *)user, .kind = kind, .vhost = (char *)vhost, .exchange = (char *)exchange};
-    return sorted_set_find(&m->access.permissions, &key, compare_permission);
+    return sorted_set_find(&m->access->permissions, &key, compare_permission);
 }
 
 bool metadata_user_has_tag(const struct metadata *m, const char *user, const char *tag)
@@ -98,7 +98,7 @@ static const char *check_record(const Flotilla__PermissionRecord *p)
 
 int permissions_check(const struct command_check *c, const Flotilla__PermissionRecord *permission)
 {
-    const struct access_tables *t = &c->m->access;
+    const struct access_tables *t = c->m->access;
     const Flotilla__PermissionRecord *former =
         sorted_set_find(&t->permissions, permission, compare_permission);
     size_t freed_bytes = former != NULL ? definition_size(&former->base) : 0;

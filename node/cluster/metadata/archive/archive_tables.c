@@ -1,5 +1,7 @@
 /* Stores struct archive_meta. */
+#include "node/cluster/metadata/archive/archive_tables.h"
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/schemas/schemas.h"
@@ -10,7 +12,7 @@
 
 const struct archive_meta *metadata_archive(const struct metadata *m)
 {
-    return &m->archive;
+    return m->archive;
 }
 
 int64_t metadata_restored_producer_id(const struct metadata *m)
@@ -195,36 +197,36 @@ int command_set_archive(struct metadata *m, const Flotilla__MetadataCommand *mes
     if (command->record == NULL || command->record->revision == 0)
         return ERR_INVALID_ARGUMENT;
     if (command->integrity_revision != 0)
-        return set_integrity(&m->archive, command);
-    if (command->record->revision == m->archive.revision)
+        return set_integrity(m->archive, command);
+    if (command->record->revision == m->archive->revision)
         return 0; /* This is a retry. */
-    if (command->expected_revision != m->archive.revision ||
+    if (command->expected_revision != m->archive->revision ||
         (command->expected_version != 0 && command->expected_version != m->version))
         return ERR_CONFLICT;
-    const struct archive_ownership before = m->archive.ownership, wanted = decode_ownership(command->record);
+    const struct archive_ownership before = m->archive->ownership, wanted = decode_ownership(command->record);
     /* A deposed controller takes the cuts of its successor for those of a copy. */
     if (wanted.conflict != 0 && wanted.conflict != before.conflict &&
         memcmp(wanted.own_cuts, before.own_cuts, sizeof before.own_cuts) != 0)
         return ERR_CONFLICT;
     Flotilla__ArchiveRecord record = *command->record;
-    record.integrity = m->archive.integrity;
-    record.integrity_revision = m->archive.integrity_revision;
-    int status = archive_decode(&m->archive, &record);
-    memcpy(m->archive.ownership.own_cuts, before.own_cuts, sizeof before.own_cuts);
+    record.integrity = m->archive->integrity;
+    record.integrity_revision = m->archive->integrity_revision;
+    int status = archive_decode(m->archive, &record);
+    memcpy(m->archive->ownership.own_cuts, before.own_cuts, sizeof before.own_cuts);
     return status;
 }
 
 int command_announce_cut(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__AnnounceCut *command = message->announce_cut;
-    if (command->id == 0 || m->archive.revision == 0)
+    if (command->id == 0 || m->archive->revision == 0)
         return ERR_INVALID_ARGUMENT;
     /* The seal of a restore includes the own cuts, and depends only on the version. */
-    if (!role_writes_cuts(m->archive.role))
+    if (!role_writes_cuts(m->archive->role))
         return ERR_NOT_PRIMARY;
     /* The newest cut of the bucket must outlast any number of failed writes. */
-    if (archive_is_own_cut(&m->archive.ownership, command->previous_id))
-        archive_add_own_cut(&m->archive.ownership, command->previous_id);
-    archive_add_own_cut(&m->archive.ownership, command->id);
+    if (archive_is_own_cut(&m->archive->ownership, command->previous_id))
+        archive_add_own_cut(&m->archive->ownership, command->previous_id);
+    archive_add_own_cut(&m->archive->ownership, command->id);
     return 0;
 }

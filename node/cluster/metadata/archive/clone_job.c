@@ -1,7 +1,9 @@
 /* Applies the ChangeClone command; see clone_job.h. */
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/metadata/archive/archive_tables.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -10,59 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FAILURE_SIZE = 700 };
-
-const Flotilla__CloneJob *metadata_clone_job(const struct metadata *m)
-{
-    return m->clone;
-}
-
-const Flotilla__CloneJob *metadata_running_clone_job(const struct metadata *m)
-{
-    return m->clone != NULL && m->clone->state == CLONE_RUNNING ? m->clone : NULL;
-}
-
-const char *clone_job_name(const Flotilla__CloneJob *job)
-{
-    return job->queue != NULL ? job->queue->name : job->topic->name;
-}
-
-Flotilla__PartitionRecord *clone_job_partition(const Flotilla__CloneJob *job, size_t i)
-{
-    return i < job->topic->n_partitions ? job->topic->partitions[i] : job->inbox->partitions[0];
-}
-
-const Flotilla__CloneNode *clone_job_node(const Flotilla__CloneJob *job, uint32_t node_id)
-{
-    for (size_t i = 0; i < job->n_nodes; i++)
-        if (job->nodes[i]->node_id == node_id)
-            return job->nodes[i];
-    return NULL;
-}
-
-bool clone_job_is_valid(const Flotilla__CloneJob *job)
-{
-    return job->topic != NULL && job->topic->n_partitions > 0 &&
-           (job->inbox == NULL || (job->queue != NULL && job->inbox->n_partitions == 1)) &&
-           job->n_source_groups == job->topic->n_partitions + (job->inbox != NULL);
-}
-
-/* The ids of a job are consecutive. */
-bool clone_reserves_group(const struct metadata *m, uint64_t raft_group_id)
-{
-    const Flotilla__CloneJob *job = metadata_running_clone_job(m);
-    return job != NULL && raft_group_id - clone_job_partition(job, 0)->raft_group_id < job->n_source_groups;
-}
-
-bool clone_reserves_queue(const struct metadata *m, uint64_t queue_id)
-{
-    const Flotilla__CloneJob *job = metadata_running_clone_job(m);
-    return job != NULL && job->queue != NULL && job->queue->id == queue_id;
-}
-
 static int check_queue(const struct metadata *m, const Flotilla__QueueRecord *queue)
 {
-    const struct queue_tables *t = &m->queues;
+    const struct queue_tables *t = m->queues;
     struct queue_settings settings;
     bool fits = t->queues.count < metadata_limit(m, LIMIT_QUEUES) &&
                 t->bytes + definition_size(&queue->base) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
@@ -83,26 +35,6 @@ int clone_job_check(const struct metadata *m, const Flotilla__CloneJob *job, str
 }
 
 /* ---- ending ---- */
-
-/* The text is stored in the metadata, so its limit is part of the format. */
-__attribute__((format(printf, 2, 3))) static void fail(struct metadata *m, const char *format, ...)
-{
-    char message[FAILURE_SIZE];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(message, sizeof message, format, arguments);
-    va_end(arguments);
-
-    m->clone->state = CLONE_FAILED;
-    m->clone->failure = memory_strdup(message);
-}
-
-void clone_note_retired(struct metadata *m, uint32_t node_id)
-{
-    if (metadata_running_clone_job(m) == NULL || clone_job_node(m->clone, node_id) == NULL)
-        return;
-    fail(m, "node %" PRIu32 " has left the cluster; start the restore again", host_of_node(node_id));
-}
 
 static int add_topic(struct metadata *m, const Flotilla__TopicRecord *planned)
 {
@@ -135,10 +67,10 @@ static int add_queue(struct metadata *m, const Flotilla__CloneJob *job)
     if (job->inbox != NULL)
         queue.inbox_topic_id = job->inbox->id;
     /* Queues with higher ids may exist by now. Their order matters only within one log. */
-    uint64_t last_queue_id = m->queues.last_queue_id;
-    m->queues.last_queue_id = queue.id - 1;
+    uint64_t last_queue_id = m->queues->last_queue_id;
+    m->queues->last_queue_id = queue.id - 1;
     rc = tables_add_queue(m, &queue);
-    m->queues.last_queue_id = last_queue_id;
+    m->queues->last_queue_id = last_queue_id;
     if (rc != 0 && job->inbox != NULL)
         remove_topic(m, job->inbox);
     return rc;
@@ -153,7 +85,7 @@ static void complete(struct metadata *m)
         m->clone->state = CLONE_DONE;
         return;
     }
-    fail(m, "cannot create %s: %s", clone_job_name(m->clone), error_text(rc));
+    clone_fail(m, "cannot create %s: %s", clone_job_name(m->clone), error_text(rc));
 }
 
 /* ---- the command ---- */
@@ -178,7 +110,7 @@ static int start(struct metadata *m, uint64_t id, const Flotilla__CloneJob *job)
     m->clone->state = CLONE_RUNNING;
     m->next_group_id += job->n_source_groups;
     if (job->queue != NULL)
-        m->clone->queue->id = ++m->queues.last_queue_id;
+        m->clone->queue->id = ++m->queues->last_queue_id;
     return 0;
 }
 
@@ -196,7 +128,7 @@ static void note_report(struct metadata *m, const Flotilla__CloneNode *report)
     }
 
     if (clone_job_check(m, m->clone, &error) != 0)
-        fail(m, "%s", error_describe(&error));
+        clone_fail(m, "%s", error_describe(&error));
     else if (is_done)
         complete(m);
 }
@@ -216,7 +148,7 @@ int command_change_clone(struct metadata *m, const Flotilla__MetadataCommand *me
     if (cancels)
         m->clone->state = CLONE_CANCELED;
     else if (command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_FAIL)
-        fail(m, command->fail);
+        clone_fail(m, command->fail);
     else
         note_report(m, command->report);
     return 0;

@@ -1,7 +1,16 @@
 /* The table of commands, and the application of log entries; see commands.h. */
 #include "node/cluster/metadata/commands.h"
-#include "node/cluster/metadata/shares/delegate.h"
+#include "node/cluster/metadata/access/access_tables.h"
+#include "node/cluster/metadata/archive/archive_tables.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/log/apply.h"
+#include "node/cluster/metadata/log/command_table.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/recovery/recovery_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "proto/error.h"
 #include "proto/unknown_fields.h"
 #include <inttypes.h>
@@ -221,16 +230,7 @@ const struct command_type *command_type_of(const Flotilla__MetadataCommand *comm
 
 static bool is_retry(const struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return command->id != 0 && access_was_applied(&m->access, command->id);
-}
-
-int command_reject(const struct command_check *c, int code, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    (void)error_vset(c->error, code, format, arguments);
-    va_end(arguments);
-    return code;
+    return command->id != 0 && access_was_applied(m->access, command->id);
 }
 
 int command_check(const struct command_check *c, const Flotilla__MetadataCommand *command)
@@ -264,7 +264,7 @@ static bool needs_primary(const Flotilla__MetadataCommand *command)
 
 bool command_is_permitted(const struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return m->archive.role == ROLE_PRIMARY || !needs_primary(command);
+    return m->archive->role == ROLE_PRIMARY || !needs_primary(command);
 }
 
 /* A retry is exempt, because its sender must learn that it succeeded. */
@@ -292,8 +292,8 @@ static int apply_command(struct metadata *m, const Flotilla__MetadataCommand *co
         rc = type->apply(m, command);
     if (rc == 0 && type->kind == COMMAND_ACCESS) {
         if (!type->is_repeatable)
-            access_remember(&m->access, command->id);
-        m->access.version++;
+            access_remember(m->access, command->id);
+        m->access->version++;
     }
     return rc;
 }
@@ -308,14 +308,14 @@ static bool batch_was_applied(const struct metadata *m, const Flotilla__CommandB
 
 bool metadata_entry_is_permitted(const struct metadata *m, const Flotilla__MetadataEntry *entry)
 {
-    if (m->archive.is_frozen)
+    if (m->archive->is_frozen)
         return false; /* The switch would lose the change. */
     if (entry->batch == NULL)
         return command_is_permitted(m, entry->command);
     for (size_t i = 0; i < entry->batch->n_commands; i++)
         if (command_is_permitted(m, entry->batch->commands[i]))
             return true;
-    return m->archive.role == ROLE_PRIMARY || batch_was_applied(m, entry->batch);
+    return m->archive->role == ROLE_PRIMARY || batch_was_applied(m, entry->batch);
 }
 
 bool metadata_entry_needs_primary(const struct metadata *m, const Flotilla__MetadataEntry *entry)

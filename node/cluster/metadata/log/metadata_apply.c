@@ -1,29 +1,14 @@
 /* Applies the commands for topics, for the records of nodes, and for the cluster as a whole. Each function
  * validates the whole command before it changes anything, so an invalid command leaves the metadata unchanged
  * and returns the same error on every node. */
+#include "node/cluster/metadata/log/apply.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/topic_subjects.h"
-#include "proto/crc32c.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <string.h>
-
-/* Checks that the new Raft group ids are increasing and unused, and stores the next free id in `next`.
- * Increasing ids let a node distinguish a deleted group (below next_group_id and missing from the metadata)
- * from a group whose creation it has not applied yet. */
-static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionRecord *const *records,
-                               size_t count, uint64_t *next)
-{
-    *next = m->next_group_id;
-    for (size_t i = 0; i < count; i++) {
-        if (records[i]->raft_group_id < *next || records[i]->raft_group_id == UINT64_MAX) {
-            return ERR_INVALID_ARGUMENT;
-        }
-        *next = records[i]->raft_group_id + 1;
-    }
-    return 0;
-}
 
 int command_register_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
@@ -47,50 +32,6 @@ int command_register_node(struct metadata *m, const Flotilla__MetadataCommand *m
     return rc;
 }
 
-static uint32_t name_hash(const char *name)
-{
-    return crc32c(0, name, strlen(name));
-}
-
-static void remember_deletion(struct deleted_topics *deleted, const char *name, int64_t next_producer_id)
-{
-    if (deleted->count == DELETED_TOPICS_MAX) {
-        deleted->inherited_producer_ids = deleted->list[0].next_producer_id;
-        memmove(deleted->list, deleted->list + 1, --deleted->count * sizeof deleted->list[0]);
-    }
-    deleted->list[deleted->count++] = (struct deleted_topic){name_hash(name), next_producer_id};
-}
-
-int64_t tables_inherited_producer_ids(const struct metadata *m, const char *name)
-{
-    const struct deleted_topics *deleted = &m->deleted_topics;
-    uint32_t hash = name_hash(name);
-    for (size_t i = deleted->count; i-- > 0;) {
-        if (deleted->list[i].name_hash == hash) {
-            return deleted->list[i].next_producer_id;
-        }
-    }
-    return deleted->inherited_producer_ids;
-}
-
-int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
-{
-    uint64_t next;
-    int rc = check_new_group_ids(m, record->partitions, record->n_partitions, &next);
-    if (rc == 0) {
-        /* The lost end of the metadata may have had a topic or queue of this name, whose clients still run.
-         */
-        Flotilla__TopicRecord created = *record;
-        created.offset_floor = m->recovery.offset_floor;
-        created.offset_jump = m->recovery.offset_jump;
-        rc = tables_add_topic(m, &created);
-    }
-    if (rc == 0) {
-        m->next_group_id = next;
-    }
-    return rc;
-}
-
 int command_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__TopicRecord *topic = message->create_topic->topic;
@@ -106,14 +47,6 @@ int command_create_topic(struct metadata *m, const Flotilla__MetadataCommand *me
     record.inherited_producer_ids = tables_inherited_producer_ids(m, topic->name);
     record.queue_id = 0;
     return tables_create_topic(m, &record);
-}
-
-void tables_delete_topic(struct metadata *m, struct topic_entry *topic)
-{
-    m->queues.version++; /* Routers also publish to topics without queues. */
-    remember_deletion(&m->deleted_topics, topic->meta.name, m->next_producer_id);
-    tables_remove_topic(m, topic);
-    m->version_without_queues = m->version + 1; /* The deletion of a stream comes here too. */
 }
 
 int command_delete_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
@@ -167,7 +100,8 @@ static int check_growth(const struct metadata *m, const struct topic_meta *topic
 {
     int rc = tables_check_partitions(m, command->add_partitions, command->n_add_partitions,
                                      topic->partition_count);
-    return rc != 0 ? rc : check_new_group_ids(m, command->add_partitions, command->n_add_partitions, next);
+    return rc != 0 ? rc
+                   : tables_check_new_group_ids(m, command->add_partitions, command->n_add_partitions, next);
 }
 
 int command_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
@@ -189,7 +123,7 @@ int command_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *mes
         tables_add_partitions(m, topic, command->add_partitions, command->n_add_partitions);
         m->next_group_id = next;
         for (size_t i = 0; i < topic->queues.count; i++) {
-            tables_note_queue_change(&m->queues, topic->queues.items[i]);
+            tables_note_queue_change(m->queues, topic->queues.items[i]);
         }
     }
     tables_sync_stream_of(m, &topic->meta);
@@ -295,5 +229,29 @@ int command_record_definitions_file(struct metadata *m, const Flotilla__Metadata
         }
     }
     tables_put_cluster(m, &record);
+    return 0;
+}
+
+int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count)
+{
+    struct defaults defaults;
+    defaults_init(&defaults);
+    for (size_t i = 0; i < count; i++) {
+        if (defaults_set(&defaults, records[i]->name, records[i]->value, NULL) != 0) {
+            defaults_close(&defaults);
+            return ERR_INVALID_CONFIG;
+        }
+    }
+    defaults_close(&m->defaults);
+    m->defaults = defaults;
+    /* All topics count as changed, so their order stays the same and tables_note_change is not needed. */
+    for (size_t i = 0; i < m->stored_topics.count; i++) {
+        struct topic_meta *topic = &((struct topic_entry *)m->stored_topics.items[i])->meta;
+        topic->config = topic_effective_config(topic, &topic->settings, &m->defaults);
+        topic->changed = topic->changed_entirely = m->version + 1;
+    }
+    for (size_t i = 0; i < m->stored_topics.count; i++) {
+        tables_sync_stream_of(m, &((struct topic_entry *)m->stored_topics.items[i])->meta);
+    }
     return 0;
 }

@@ -3,8 +3,11 @@
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/features.h"
+#include "node/cluster/metadata/access/access_tables.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/consensus/wire/message.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
@@ -97,11 +100,11 @@ static void apply_command(struct metadata_log *g, uint64_t index, const struct b
         return;
     }
     if (env_sabotaged(g->options.env, SABOTAGE_USERS_SEEDED_AGAIN)) {
-        sorted_set_clear(&apply_target(g)->access.seeded, free);
+        sorted_set_clear(&apply_target(g)->access->seeded, free);
     }
-    apply_target(g)->queues.skips_existing_queues =
+    apply_target(g)->queues->skips_existing_queues =
         env_sabotaged(g->options.env, SABOTAGE_POLICY_ONLY_FOR_NEW);
-    apply_target(g)->queues.hides_deletions = env_sabotaged(g->options.env, SABOTAGE_DELETION_UNNOTICED);
+    apply_target(g)->queues->hides_deletions = env_sabotaged(g->options.env, SABOTAGE_DELETION_UNNOTICED);
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
     g->metadata->removal_logger = g->logs_removals ? g->options.logger : NULL;
     int result = metadata_apply(apply_target(g), record->value, record->value_size);
@@ -195,8 +198,8 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     int rc = metadata_restore(g->reloaded, state, size);
     metadata_space_note_snapshot(&g->space, size, env_now_ns(g->options.env));
     if (env_sabotaged(g->options.env, SABOTAGE_ACLS_FORGOTTEN)) {
-        acl_table_destroy(g->reloaded->access.acls);
-        g->reloaded->access.acls = acl_table_create();
+        acl_table_destroy(g->reloaded->access->acls);
+        g->reloaded->access->acls = acl_table_create();
     }
     switch_to_reloaded_if_ready(g, false);
     g->options.changed(g->options.data);

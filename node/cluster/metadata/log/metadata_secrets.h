@@ -5,12 +5,6 @@
 
 #include "node/cluster/metadata/metadata.h"
 
-struct secrets_meta {
-    uint32_t key_id;    /* The key that all nodes had most recently, or 0. */
-    bool needs_erasure; /* The log may hold a secret in clear text or under a former key, after `erase_below`.
-                         */
-    int64_t erase_below; /* Every replica deletes its metadata log below this offset. */
-};
 const struct secrets_meta *metadata_secrets(const struct metadata *m);
 
 struct stored_secret {

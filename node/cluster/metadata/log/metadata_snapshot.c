@@ -1,7 +1,15 @@
 /* Encodes and decodes the metadata as one MetadataSnapshot message. The order of the records is fixed, so
  * equal metadata produces equal bytes. */
+#include "node/cluster/metadata/access/access_tables.h"
+#include "node/cluster/metadata/archive/archive_tables.h"
 #include "node/cluster/metadata/archive/clone_job.h"
+#include "node/cluster/metadata/archive/metadata_archive.h"
+#include "node/cluster/metadata/log/apply.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/recovery/recovery_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/error.h"
 #include "proto/unknown_fields.h"
 #include "proto/util/memory.h"
@@ -96,8 +104,8 @@ static size_t fill_topics(const struct metadata *m, struct topic_pack *packs)
     for (size_t i = 0; i < m->topic_count; i++) {
         topic_pack_fill(&packs[count++], &m->topics[i]->meta);
     }
-    for (size_t i = 0; i < m->queues.queues.count; i++) {
-        const struct queue_meta *q = m->queues.queues.items[i];
+    for (size_t i = 0; i < m->queues->queues.count; i++) {
+        const struct queue_meta *q = m->queues->queues.items[i];
         if (q->storage == QUEUE_OWN_TOPIC) {
             topic_pack_fill(&packs[count++], &tables_topic_by_id(m, q->topic_id, TOPIC_ID_SIZE)->meta);
         } else if (q->inbox != NULL) {
@@ -133,7 +141,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.n_defaults = m->defaults.settings.count;
     snapshot.defaults = settings_records(&m->defaults.settings);
     Flotilla__ArchiveRecord archive;
-    snapshot.archive = archive_encode(&m->archive, &archive);
+    snapshot.archive = archive_encode(m->archive, &archive);
     snapshot.clone = m->clone;
     snapshot.losses = m->losses.items;
     snapshot.n_losses = m->losses.count;
@@ -143,14 +151,14 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     struct deleted_pack deleted;
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
     struct access_pack access;
-    access_pack_init(&access, &m->access);
+    access_pack_init(&access, m->access);
     snapshot.access = &access.snapshot;
     Flotilla__QueuesSnapshot queues;
-    queues_pack_init(&queues, &m->queues);
+    queues_pack_init(&queues, m->queues);
     snapshot.queues = &queues;
     struct arena arena;
     arena_init(&arena, SIZE_MAX);
-    snapshot.schemas = schemas_encode(&m->schemas, &arena);
+    snapshot.schemas = schemas_encode(m->schemas, &arena);
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
     arena_close(&arena);
@@ -235,7 +243,7 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
                                        snapshot->secrets_erase_below};
     if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0 ||
         read_nodes(m, snapshot) != 0 ||
-        (snapshot->archive != NULL && archive_decode(&m->archive, snapshot->archive) != 0)) {
+        (snapshot->archive != NULL && archive_decode(m->archive, snapshot->archive) != 0)) {
         return ERR_CORRUPT;
     }
     for (size_t i = 0; i < snapshot->n_topics; i++) {
@@ -249,7 +257,7 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     if (losses_decode(m, snapshot) != 0) {
         return ERR_CORRUPT;
     }
-    if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {
+    if (snapshot->access != NULL && access_tables_restore(m->access, snapshot->access) != 0) {
         return ERR_CORRUPT;
     }
     if (snapshot->schemas != NULL && schemas_restore(m, snapshot->schemas) != 0) {
@@ -278,12 +286,12 @@ void metadata_swap(struct metadata *a, struct metadata *b)
     struct metadata former = *a;
     *a = *b;
     *b = former;
-    uint64_t highest = a->access.version > b->access.version ? a->access.version : b->access.version;
-    a->access.version = b->access.version = highest + 1;
-    highest = a->queues.version > b->queues.version ? a->queues.version : b->queues.version;
-    queue_tables_set_version(&a->queues, highest + 1);
-    queue_tables_set_version(&b->queues, highest + 1);
-    struct change_list *x = &a->queues.changes, *y = &b->queues.changes;
+    uint64_t highest = a->access->version > b->access->version ? a->access->version : b->access->version;
+    a->access->version = b->access->version = highest + 1;
+    highest = a->queues->version > b->queues->version ? a->queues->version : b->queues->version;
+    queue_tables_set_version(a->queues, highest + 1);
+    queue_tables_set_version(b->queues, highest + 1);
+    struct change_list *x = a->changes, *y = b->changes;
     highest = x->end > y->end ? x->end : y->end;
     x->first = x->end = y->first = y->end = highest + 1;
     /* A restored snapshot may have raised the value beyond the one that replaying the log yields. */

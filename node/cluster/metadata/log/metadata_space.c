@@ -1,5 +1,7 @@
 /* Checks commands against the total size of the metadata; see metadata_space.h. */
 #include "node/cluster/metadata/log/metadata_space.h"
+#include "node/cluster/metadata/log/command_table.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/util/units.h"
 

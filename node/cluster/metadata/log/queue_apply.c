@@ -1,9 +1,12 @@
 /* Applies the commands for virtual hosts, queues, exchanges, bindings, policies and share groups. */
 #include "node/cluster/metadata/access/permissions.h"
+#include "node/cluster/metadata/log/apply.h"
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/move_tasks.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/cluster/metadata/queues/subscription.h"
@@ -18,7 +21,7 @@
 
 static bool has_space(const struct metadata *m, const ProtobufCMessage *record)
 {
-    return m->queues.bytes + definition_size(record) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
+    return m->queues->bytes + definition_size(record) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
 }
 
 /* ---- settings ---- */
@@ -61,16 +64,6 @@ static int merge_management(const struct management *stored, const Flotilla__Man
 
 /* ---- queues ---- */
 
-void queue_record_set_author(Flotilla__QueueRecord *record, uint32_t parts, Flotilla__Author *author)
-{
-    if (parts & AUTHORED_TOPIC)
-        record->topic_author = author;
-    if (parts & AUTHORED_WEBHOOK)
-        record->webhook_author = author;
-    if (parts & AUTHORED_DEAD_LETTERS)
-        record->dead_letter_author = author;
-}
-
 static uint32_t rules_of(const Flotilla__QueueRecord *record)
 {
     return record->management != NULL ? record->management->rules : 0;
@@ -95,7 +88,7 @@ static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *ch
 
 static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
 {
-    struct queue_entry *q = tables_queue_by_id(&m->queues, change->inbox_of);
+    struct queue_entry *q = tables_queue_by_id(m->queues, change->inbox_of);
     if (q == NULL || q->meta.storage != QUEUE_ATTACHED)
         return ERR_UNKNOWN_QUEUE;
     if (q->meta.inbox != NULL)
@@ -112,7 +105,7 @@ static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
 static int check_first_binding(const struct metadata *m, const Flotilla__QueueRecord *queue,
                                const Flotilla__BindingRecord *b)
 {
-    const struct queue_tables *t = &m->queues;
+    const struct queue_tables *t = m->queues;
     const struct exchange_meta *source = metadata_exchange(m, b->vhost, b->source);
     if (source == NULL || source->type != EXCHANGE_TOPIC || b->to_exchange || b->n_arguments > 0 ||
         strlen(b->routing_key) > QUEUE_NAME_MAX || strcmp(b->vhost, queue->vhost) != 0 ||
@@ -127,7 +120,7 @@ static int check_first_binding(const struct metadata *m, const Flotilla__QueueRe
 static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
                         Flotilla__Management *management)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct setting_list set = {.count = 0};
     struct queue_settings settings;
     if (!merge_settings(&set, change->queue->settings, change->queue->n_settings))
@@ -195,7 +188,7 @@ static int check_consumer_change(const struct metadata *m, const struct queue_me
 int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterQueue *change = command->alter_queue;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct queue_entry *q = tables_queue_by_id(t, change->id);
     struct setting_list set = {.count = 0};
     if (q == NULL)
@@ -234,7 +227,7 @@ int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *com
 int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     Flotilla__MoveTaskRecord *task = command->put_move_task;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct queue_entry *q = tables_queue_by_id(t, task->queue_id);
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
@@ -269,7 +262,7 @@ int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *c
 
 int command_delete_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    struct queue_entry *q = tables_queue_by_id(&m->queues, command->delete_queue);
+    struct queue_entry *q = tables_queue_by_id(m->queues, command->delete_queue);
     return q != NULL ? removals_delete_queue(m, q, command->removal, command->cleanup) : ERR_UNKNOWN_QUEUE;
 }
 
@@ -288,8 +281,8 @@ int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *comma
     const Flotilla__EndOwner *change = command->end_owner;
     const struct queue_owner last = {change->node_id, change->boot,
                                      change->session_id != 0 ? change->session_id : UINT64_MAX};
-    for (size_t i = tables_transient_through(&m->queues, last); i-- > 0;) {
-        struct queue_entry *q = m->queues.transient.items[i];
+    for (size_t i = tables_transient_through(m->queues, last); i-- > 0;) {
+        struct queue_entry *q = m->queues->transient.items[i];
         const struct queue_owner *owner = &q->meta.owner;
         if (owner->node_id != change->node_id || owner->boot != change->boot ||
             owner->session_id < change->session_id)
@@ -305,7 +298,7 @@ int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *comma
 int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__ExchangeRecord *record = command->create_exchange;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= metadata_limit(m, LIMIT_EXCHANGES) || !has_space(m, &record->base)))
         return ERR_TOO_LARGE;
@@ -324,7 +317,7 @@ int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand 
 int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__ExchangeRecord *change = command->alter_exchange;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
     struct setting_list settings = {.count = 0};
     if (e == NULL || e->record == NULL)
@@ -348,17 +341,17 @@ int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *
 int command_renew_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__ExchangeRecord *change = command->renew_exchange;
-    struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, change->vhost), change->name);
+    struct exchange_entry *e = tables_exchange(tables_vhost(m->queues, change->vhost), change->name);
     if (e == NULL || e->record == NULL)
         return ERR_UNKNOWN_EXCHANGE;
-    tables_renew_exchange(&m->queues, e, m->version + 1, change->renewed_ms);
+    tables_renew_exchange(m->queues, e, m->version + 1, change->renewed_ms);
     return 0;
 }
 
 int command_delete_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__DeleteExchange *change = command->delete_exchange;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
     if (e == NULL || e->record == NULL)
         return e == NULL ? ERR_UNKNOWN_EXCHANGE : ERR_RESERVED_NAME;
@@ -388,7 +381,7 @@ static bool meets_conditions(const struct queue_meta *q, const Flotilla__Binding
 int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__BindingRecord *record = command->add_binding;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     const struct queue_entry *q =
         record->to_exchange ? NULL : tables_queue(tables_vhost(t, record->vhost), record->destination);
     struct binding_entry *existing = tables_binding_of(t, record);
@@ -421,7 +414,7 @@ static bool names_argument(const Flotilla__BindingRecord *record, ProtobufCBinar
 int command_alter_subscription(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__BindingRecord *change = command->alter_subscription;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     Flotilla__BindingArgument *arguments[2 * SUBSCRIPTION_ARGUMENTS];
     const struct binding_entry *b = tables_subscription(
         tables_exchange(tables_vhost(t, change->vhost), change->source), change->destination);
@@ -442,7 +435,7 @@ int command_alter_subscription(struct metadata *m, const Flotilla__MetadataComma
 int command_remove_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__BindingRecord *record = command->remove_binding;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct binding_entry *b = tables_binding_of(t, record);
     if (b != NULL)
         tables_remove_binding(t, b);
@@ -454,7 +447,7 @@ int command_remove_binding(struct metadata *m, const Flotilla__MetadataCommand *
 int command_create_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const char *name = command->create_vhost;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     return t->vhosts.count >= metadata_limit(m, LIMIT_VHOSTS) && tables_vhost(t, name) == NULL
                ? ERR_TOO_LARGE
                : tables_add_vhost(t, name);
@@ -462,21 +455,21 @@ int command_create_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
 
 int command_alter_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    return tables_update_vhost(&m->queues, command->alter_vhost);
+    return tables_update_vhost(m->queues, command->alter_vhost);
 }
 
 int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const char *name = command->delete_vhost;
-    struct vhost_entry *vhost = tables_vhost(&m->queues, name);
+    struct vhost_entry *vhost = tables_vhost(m->queues, name);
     if (vhost == NULL)
         return ERR_UNKNOWN_VHOST;
     if (strcmp(name, VHOST_DEFAULT) == 0)
         return ERR_RESERVED_NAME;
     if (vhost->queues.count > 0 || vhost->declared_exchanges > 0)
         return ERR_IN_USE;
-    permissions_remove_vhost(&m->access, name);
-    tables_remove_vhost(&m->queues, vhost);
+    permissions_remove_vhost(m->access, name);
+    tables_remove_vhost(m->queues, vhost);
     return 0;
 }
 
@@ -512,7 +505,7 @@ void queues_begin_batch(struct metadata *m, const Flotilla__CommandBatch *batch)
 int command_alter_group(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__GroupSettingsRecord *change = command->alter_group;
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     const Flotilla__GroupSettingsRecord *old = tables_group(t, change->group);
     struct setting_list set = {.count = 0};
     if ((old != NULL && !merge_settings(&set, old->settings, old->n_settings)) ||
@@ -541,7 +534,7 @@ uint64_t queues_receipt_id(const struct metadata *m, const Flotilla__MetadataCom
 
 void queues_end_batch(struct metadata *m, const Flotilla__QueueReceipt *receipt)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     tables_commit_policies(m);
     size_t at = 0;
     while (at < t->receipt_count && t->receipts[at]->sender != receipt->sender)

@@ -1,61 +1,25 @@
 /* Implements the lookups of metadata_queues.h. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/security/user_tag.h"
 #include <string.h>
 
 uint64_t metadata_queues_version(const struct metadata *m)
 {
-    return m->queues.version;
+    return m->queues->version;
 }
 
 struct definition_counts metadata_definition_counts(const struct metadata *m)
 {
-    const struct queue_tables *t = &m->queues;
+    const struct queue_tables *t = m->queues;
     return (struct definition_counts){t->vhosts.count, t->queues.count, t->exchange_count, t->binding_count,
                                       t->bytes};
 }
 
-static double fraction_of(const struct metadata *m, const ProtobufCMessage *record, enum limit_id limit)
-{
-    double count = 1.0 / (double)metadata_limit(m, limit),
-           bytes = (double)definition_size(record) / (double)metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
-    return count > bytes ? count : bytes;
-}
-
-static double created_at_exchange(const struct metadata *m, const struct exchange_entry *e, uint64_t creator)
-{
-    double sum = e->record != NULL && e->record->creator == creator
-                     ? fraction_of(m, &e->record->base, LIMIT_EXCHANGES)
-                     : 0;
-    for (size_t i = 0; i < e->bindings.count; i++) {
-        const struct binding_entry *b = e->bindings.items[i];
-        sum += b->record->creator == creator ? fraction_of(m, &b->record->base, LIMIT_BINDINGS) : 0;
-    }
-    return sum;
-}
-
-double metadata_created_definitions(const struct metadata *m, const char *user)
-{
-    const struct queue_tables *t = &m->queues;
-    uint64_t creator = user_tag(user);
-    double sum = 0;
-    for (size_t i = 0; i < t->queues.count; i++) {
-        const struct queue_entry *q = t->queues.items[i];
-        if (q->meta.user != NULL && strcmp(metadata_account(m, q->meta.user), user) == 0)
-            sum += fraction_of(m, &q->record->base, LIMIT_QUEUES);
-    }
-    for (size_t i = 0; i < t->vhosts.count; i++) {
-        const struct vhost_entry *vhost = t->vhosts.items[i];
-        for (size_t j = 0; j < vhost->exchanges.count; j++)
-            sum += created_at_exchange(m, vhost->exchanges.items[j], creator);
-    }
-    return sum;
-}
-
 uint64_t metadata_created_bindings_cost(const struct metadata *m, const char *vhost, const char *user)
 {
-    const struct vhost_entry *entry = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *entry = tables_vhost(m->queues, vhost);
     uint64_t creator = user_tag(user), sum = 0;
     for (size_t i = 0; entry != NULL && i < entry->exchanges.count; i++) {
         const struct exchange_entry *e = entry->exchanges.items[i];
@@ -69,9 +33,9 @@ uint64_t metadata_created_bindings_cost(const struct metadata *m, const char *vh
 
 const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender)
 {
-    for (size_t i = 0; i < m->queues.receipt_count; i++)
-        if (m->queues.receipts[i]->sender == sender)
-            return m->queues.receipts[i];
+    for (size_t i = 0; i < m->queues->receipt_count; i++)
+        if (m->queues->receipts[i]->sender == sender)
+            return m->queues->receipts[i];
     return NULL;
 }
 
@@ -79,43 +43,43 @@ const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, u
 
 const Flotilla__VhostRecord *metadata_vhost(const struct metadata *m, const char *name)
 {
-    const struct vhost_entry *vhost = tables_vhost(&m->queues, name);
+    const struct vhost_entry *vhost = tables_vhost(m->queues, name);
     return vhost != NULL ? vhost->record : NULL;
 }
 
 bool metadata_has_vhost(const struct metadata *m, const char *vhost)
 {
-    return tables_vhost(&m->queues, vhost) != NULL;
+    return tables_vhost(m->queues, vhost) != NULL;
 }
 
 void metadata_each_vhost(const struct metadata *m, void (*each)(void *data, const char *vhost), void *data)
 {
-    for (size_t i = 0; i < m->queues.vhosts.count; i++)
-        each(data, ((const struct vhost_entry *)m->queues.vhosts.items[i])->name);
+    for (size_t i = 0; i < m->queues->vhosts.count; i++)
+        each(data, ((const struct vhost_entry *)m->queues->vhosts.items[i])->name);
 }
 
 /* ---- queues ---- */
 
 const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name)
 {
-    const struct queue_entry *q = tables_queue(tables_vhost(&m->queues, vhost), name);
+    const struct queue_entry *q = tables_queue(tables_vhost(m->queues, vhost), name);
     return q != NULL ? &q->meta : NULL;
 }
 
 const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t id)
 {
-    const struct queue_entry *q = tables_queue_by_id(&m->queues, id);
+    const struct queue_entry *q = tables_queue_by_id(m->queues, id);
     return q != NULL ? &q->meta : NULL;
 }
 
 uint64_t metadata_last_queue_id(const struct metadata *m)
 {
-    return m->queues.last_queue_id;
+    return m->queues->last_queue_id;
 }
 
 bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id)
 {
-    return id != 0 && id <= m->queues.last_queue_id && metadata_queue_by_id(m, id) == NULL &&
+    return id != 0 && id <= m->queues->last_queue_id && metadata_queue_by_id(m, id) == NULL &&
            !clone_reserves_queue(m, id);
 }
 
@@ -129,42 +93,42 @@ static void each_queue(const struct sorted_set *queues, void (*each)(void *data,
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data)
 {
-    each_queue(&m->queues.queues, each, data);
+    each_queue(&m->queues->queues, each, data);
 }
 
 void metadata_each_attached_queue(const struct metadata *m,
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    each_queue(&m->queues.attached, each, data);
+    each_queue(&m->queues->attached, each, data);
 }
 
 size_t metadata_queue_partitions(const struct metadata *m)
 {
-    size_t count = m->queues.private_partitions;
-    for (size_t i = 0; i < m->queues.attached.count; i++)
-        count += queue_partition_count(m, m->queues.attached.items[i]);
+    size_t count = m->private_partitions;
+    for (size_t i = 0; i < m->queues->attached.count; i++)
+        count += queue_partition_count(m, m->queues->attached.items[i]);
     return count;
 }
 
 void metadata_each_queue_with_job(const struct metadata *m,
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    each_queue(&m->queues.with_jobs, each, data);
+    each_queue(&m->queues->with_jobs, each, data);
 }
 
 void metadata_each_queue_of_session(const struct metadata *m, struct queue_owner session,
                                     void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    size_t end = tables_transient_through(&m->queues, session);
+    size_t end = tables_transient_through(m->queues, session);
     session.session_id--;
-    for (size_t i = tables_transient_through(&m->queues, session); i < end; i++)
-        each(data, m->queues.transient.items[i]);
+    for (size_t i = tables_transient_through(m->queues, session); i < end; i++)
+        each(data, m->queues->transient.items[i]);
 }
 
 void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     if (v != NULL)
         each_queue(&v->queues, each, data);
 }
@@ -177,7 +141,7 @@ static int compare_queue_name(const void *name, const void *queue)
 void metadata_each_queue_with_prefix(const struct metadata *m, const char *vhost, const char *prefix,
                                      void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     if (v == NULL)
         return;
     for (size_t i = sorted_set_position(&v->queues, prefix, compare_queue_name); i < v->queues.count; i++) {
@@ -201,7 +165,7 @@ void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_
 void metadata_each_queue_process(const struct metadata *m,
                                  void (*each)(void *data, const struct queue_owner *process), void *data)
 {
-    const struct queue_tables *t = &m->queues;
+    const struct queue_tables *t = m->queues;
     for (size_t i = 0; i < t->transient.count;) {
         const struct queue_owner *owner = &((const struct queue_meta *)t->transient.items[i])->owner;
         each(data, &(struct queue_owner){owner->node_id, owner->boot, 0});
@@ -245,34 +209,34 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 
 const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name)
 {
-    const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, vhost), name);
+    const struct exchange_entry *e = tables_exchange(tables_vhost(m->queues, vhost), name);
     return e != NULL ? &e->meta : NULL;
 }
 
 void metadata_each_exchange(const struct metadata *m, const char *vhost,
                             void (*each)(void *data, const struct exchange_meta *e), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     for (size_t i = 0; v != NULL && i < v->exchanges.count; i++)
         each(data, v->exchanges.items[i]);
 }
 
 bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding)
 {
-    return tables_binding(tables_vhost(&m->queues, vhost), binding) != NULL;
+    return tables_binding(tables_vhost(m->queues, vhost), binding) != NULL;
 }
 
 void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
                            void (*each)(void *data, const struct binding_meta *b), void *data)
 {
-    const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, source->vhost), source->name);
+    const struct exchange_entry *e = tables_exchange(tables_vhost(m->queues, source->vhost), source->name);
     for (size_t i = 0; e != NULL && i < e->bindings.count; i++)
         each(data, e->bindings.items[i]);
 }
 
 const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name)
 {
-    const Flotilla__GroupSettingsRecord *record = tables_group(&m->queues, group);
+    const Flotilla__GroupSettingsRecord *record = tables_group(m->queues, group);
     for (size_t i = 0; record != NULL && i < record->n_settings; i++)
         if (strcmp(record->settings[i]->name, name) == 0)
             return record->settings[i]->value;
@@ -281,23 +245,12 @@ const char *metadata_group_setting(const struct metadata *m, const char *group, 
 
 bool metadata_group_has_settings(const struct metadata *m, const char *group)
 {
-    return tables_group(&m->queues, group) != NULL;
-}
-
-double metadata_created_group_settings(const struct metadata *m, const char *user)
-{
-    uint64_t creator = user_tag(user);
-    double sum = 0;
-    for (size_t i = 0; i < m->queues.groups.count; i++) {
-        const Flotilla__GroupSettingsRecord *record = m->queues.groups.items[i];
-        sum += record->creator == creator ? fraction_of(m, &record->base, LIMIT_GROUP_SETTINGS) : 0;
-    }
-    return sum;
+    return tables_group(m->queues, group) != NULL;
 }
 
 void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
                                     void *data)
 {
-    for (size_t i = 0; i < m->queues.groups.count; i++)
-        each(data, ((const Flotilla__GroupSettingsRecord *)m->queues.groups.items[i])->group);
+    for (size_t i = 0; i < m->queues->groups.count; i++)
+        each(data, ((const Flotilla__GroupSettingsRecord *)m->queues->groups.items[i])->group);
 }

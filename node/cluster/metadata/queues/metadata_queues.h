@@ -21,9 +21,6 @@ struct definition_counts {
     size_t vhosts, queues, exchanges, bindings, bytes;
 };
 struct definition_counts metadata_definition_counts(const struct metadata *m);
-/* Returns the sum, over a user's queues, exchanges and bindings, of the fraction that each takes of its
- * tighter limit. It visits all definitions. */
-double metadata_created_definitions(const struct metadata *m, const char *user);
 /* Returns the results of the last batch of changes from the process with this rpc_session, or NULL. */
 const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender);
 
@@ -169,8 +166,6 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
 /* Returns the value, or NULL if it is not set. */
 const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name);
 bool metadata_group_has_settings(const struct metadata *m, const char *group);
-/* Returns the fraction of the tighter limit that the user's settings take. It visits all groups. */
-double metadata_created_group_settings(const struct metadata *m, const char *user);
 /* Calls `each` for the groups that have a setting, in name order. */
 void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
                                     void *data);

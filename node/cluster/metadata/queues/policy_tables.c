@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/env/sabotage.h"
 #include "proto/amqp/policy.h"
 #include "proto/error.h"
@@ -50,26 +51,26 @@ static struct policy_entry *find(const struct vhost_entry *vhost, const char *na
 const struct policy *metadata_policy(const struct metadata *m, const char *vhost, const char *name,
                                      bool is_operator)
 {
-    const struct policy_entry *p = find(tables_vhost(&m->queues, vhost), name, is_operator);
+    const struct policy_entry *p = find(tables_vhost(m->queues, vhost), name, is_operator);
     return p != NULL ? &p->meta : NULL;
 }
 
 void metadata_each_policy(const struct metadata *m, const char *vhost,
                           void (*each)(void *data, const struct policy *p), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     for (size_t i = 0; v != NULL && i < v->policies.count; i++)
         each(data, v->policies.items[i]);
 }
 
 size_t metadata_policy_count(const struct metadata *m)
 {
-    return m->queues.policy_count;
+    return m->queues->policy_count;
 }
 
 size_t metadata_policy_conflicts(const struct metadata *m)
 {
-    return m->queues.policy_conflicts;
+    return m->queues->policy_conflicts;
 }
 
 /* ---- matching ---- */
@@ -144,7 +145,7 @@ struct policy_subject queue_policy_subject(const struct queue_meta *q)
 void metadata_resolve_policies(const struct metadata *m, const char *vhost, const struct policy_subject *q,
                                struct policy_outcome *outcome)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     struct candidate c;
     candidate_init(&c, q->name, policy_target_of(q));
     const struct policy *policy = best_match(v, &c, false);
@@ -304,7 +305,7 @@ uint64_t tables_refresh_exchange(struct exchange_entry *e)
 /* Returns the number of steps. */
 static uint64_t refresh_queue(struct metadata *m, struct queue_entry *q)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     if (q->generation == q->vhost->generation)
         return 0;
     const struct policy_subject subject = subject_of(q);
@@ -348,7 +349,7 @@ static uint64_t refresh_vhost(struct metadata *m, struct vhost_entry *vhost, uin
 
 void metadata_refresh_policies(struct metadata *m)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     uint64_t steps = 0;
     for (size_t left = t->vhosts.count; left > 0 && steps < POLICY_SLICE_STEPS; left--) {
         size_t i = t->next_vhost % t->vhosts.count;
@@ -360,7 +361,7 @@ void metadata_refresh_policies(struct metadata *m)
 
 void tables_commit_policies(struct metadata *m)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     if (!t->has_new_policy)
         return;
     t->has_new_policy = false;
@@ -375,18 +376,18 @@ void tables_commit_policies(struct metadata *m)
 
 bool metadata_needs_refresh(const struct metadata *m)
 {
-    return m->queues.may_have_stale;
+    return m->queues->may_have_stale;
 }
 
 bool metadata_vhost_is_stale(const struct metadata *m, const char *vhost)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     return v != NULL && is_stale(v);
 }
 
 bool metadata_queue_is_stale(const struct metadata *m, uint64_t queue_id)
 {
-    const struct queue_entry *q = tables_queue_by_id(&m->queues, queue_id);
+    const struct queue_entry *q = tables_queue_by_id(m->queues, queue_id);
     return q != NULL && q->generation != q->vhost->generation;
 }
 
@@ -404,7 +405,7 @@ static bool fits(const struct metadata *m, const struct vhost_entry *vhost,
 
 bool metadata_policy_fits(const struct metadata *m, const struct policy *p)
 {
-    const struct vhost_entry *vhost = tables_vhost(&m->queues, p->vhost);
+    const struct vhost_entry *vhost = tables_vhost(m->queues, p->vhost);
     struct pattern *pattern = pattern_create(p->pattern, NULL);
     bool is_fitting = pattern != NULL && fits(m, vhost, find(vhost, p->name, p->is_operator), pattern);
     pattern_destroy(pattern);
@@ -447,12 +448,12 @@ static uint64_t sum_steps(const struct vhost_entry *v, const struct policy *put,
 
 uint64_t metadata_matching_steps(const struct metadata *m, const char *vhost, const struct policy *put)
 {
-    return sum_steps(tables_vhost(&m->queues, vhost), put, matching_steps);
+    return sum_steps(tables_vhost(m->queues, vhost), put, matching_steps);
 }
 
 uint64_t metadata_stream_steps(const struct metadata *m, const char *vhost, const struct policy *put)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     uint64_t steps = sum_steps(v, put, stream_steps);
     return steps > 0 ? steps + v->streams.count * STREAM_STEPS : 0;
 }
@@ -460,8 +461,8 @@ uint64_t metadata_stream_steps(const struct metadata *m, const char *vhost, cons
 uint64_t metadata_steps_per_name(const struct metadata *m)
 {
     uint64_t most = 0;
-    for (size_t i = 0; m->queues.policy_count > 0 && i < m->queues.vhosts.count; i++) {
-        const struct vhost_entry *v = m->queues.vhosts.items[i];
+    for (size_t i = 0; m->queues->policy_count > 0 && i < m->queues->vhosts.count; i++) {
+        const struct vhost_entry *v = m->queues->vhosts.items[i];
         most = v->patterns_cost > most ? v->patterns_cost : most;
     }
     return most;
@@ -489,7 +490,7 @@ static struct policy_entry *entry_create(const Flotilla__PolicyRecord *original)
 static void replace(struct metadata *m, struct vhost_entry *vhost, struct policy_entry *removed,
                     struct policy_entry *added)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     vhost->generation++;
     vhost->current_count = 0;
     if (removed != NULL) { /* The settings of queues still point into it. */
@@ -514,7 +515,7 @@ static void replace(struct metadata *m, struct vhost_entry *vhost, struct policy
 
 int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
 {
-    struct vhost_entry *vhost = tables_vhost(&m->queues, record->vhost);
+    struct vhost_entry *vhost = tables_vhost(m->queues, record->vhost);
     struct policy_entry *removed = find(vhost, record->name, record->is_operator);
     if (vhost == NULL || (record->is_deleted && removed == NULL))
         return vhost == NULL ? ERR_UNKNOWN_VHOST : ERR_NOT_FOUND;

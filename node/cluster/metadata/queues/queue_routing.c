@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/routing_budget.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/filter_policy.h"
@@ -721,7 +722,7 @@ uint64_t binding_cost(enum exchange_type source, const struct binding_meta *bind
 
 uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost)
 {
-    const struct vhost_entry *entry = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *entry = tables_vhost(m->queues, vhost);
     return entry != NULL ? entry->bindings_cost : 0;
 }
 
@@ -916,7 +917,7 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
     s->search_cost = 0;
     s->has_sizes = s->has_protocol = s->has_reached_default = s->exceeds_own_budget = false;
     sorted_set_reset(&s->reached);
-    if (!enter(routing, tables_vhost(&m->queues, input->vhost), input->exchange, input))
+    if (!enter(routing, tables_vhost(m->queues, input->vhost), input->exchange, input))
         return ERR_UNKNOWN_EXCHANGE;
     if (s->pending_count > 0)
         routing_budget_begin(&s->budget, input->sender, input->now_ns);

@@ -1,6 +1,7 @@
 /* Encodes and decodes the definitions in a metadata snapshot. Decoding validates each record, but does not
  * apply the limits on the size of the tables, which only restrict changes. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -53,7 +54,7 @@ void queues_pack_close(Flotilla__QueuesSnapshot *s)
 
 int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     bool is_valid = s->n_receipts <= RECEIPTS_MAX;
     for (size_t i = 0; is_valid && i < s->n_vhosts; i++)
         is_valid = (strcmp(s->vhosts[i]->name, VHOST_DEFAULT) == 0 ||

@@ -1,4 +1,5 @@
 /* Stores virtual hosts, queues, exchanges and bindings; see queue_tables.h. */
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/binding_filter.h"
@@ -131,7 +132,7 @@ struct binding_entry *tables_binding(const struct vhost_entry *vhost, const stru
 const Flotilla__Author *metadata_binding_author(const struct metadata *m, const char *vhost,
                                                 const struct binding_meta *binding)
 {
-    const struct binding_entry *b = tables_binding(tables_vhost(&m->queues, vhost), binding);
+    const struct binding_entry *b = tables_binding(tables_vhost(m->queues, vhost), binding);
     return b != NULL ? b->record->author : NULL;
 }
 
@@ -158,7 +159,7 @@ static int compare_source_and_binding(const void *left, const void *right)
 void metadata_each_binding_to(const struct metadata *m, const char *vhost, const char *queue,
                               void (*each)(void *data, const struct binding_meta *b), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     struct queue_entry *q = tables_queue(v, queue);
     const struct binding_entry *b;
     struct bytes found = {0};
@@ -570,7 +571,7 @@ static void index_dead_letters(struct queue_entry *q)
 void metadata_each_dead_letter_source(const struct metadata *m, const char *vhost, const char *target,
                                       void (*each)(void *data, const struct queue_meta *q), void *data)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     if (v == NULL)
         return;
     const struct sorted_set *sources = &v->dead_letter_sources;
@@ -584,7 +585,7 @@ void tables_note_queue_change(struct queue_tables *t, struct queue_entry *q)
     const struct queue_settings *s = &q->meta.settings;
     q->meta.changed = ++t->version;
     index_dead_letters(q);
-    tables_list_change(&t->changes, (struct listed_change){.id = q->meta.id});
+    tables_list_change(t->changes, (struct listed_change){.id = q->meta.id});
     sorted_set_remove(&t->with_jobs, &q->meta.id, compare_queue_id);
     if (s->webhook_url != NULL || s->webhook_secret != NULL || s->callback_secret != NULL ||
         s->requires_encryption || q->meta.move_task_count > 0)
@@ -642,7 +643,7 @@ size_t tables_transient_through(const struct queue_tables *t, struct queue_owner
 
 static int add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct queue_settings settings;
     int rc = tables_check_queue(t, record, &settings);
     if (rc != 0)
@@ -725,7 +726,7 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
 
 int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct queue_setting set[QUEUE_SETTINGS_MAX];
     struct queue_settings settings;
     int rc = parse_settings(record, set, &settings);
@@ -755,7 +756,7 @@ static void queue_destroy(void *item)
 
 void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__Cleanup *cleanup)
 {
-    struct queue_tables *t = &m->queues;
+    struct queue_tables *t = m->queues;
     struct removal removal = {.cleanup = cleanup};
     list_init(&removal.doomed);
     unbind_inbound(t, &queue->inbound, &removal);
@@ -763,7 +764,7 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     tables_unmatch_queue(t, queue);
     set_dead_letter_target(queue, NULL);
     if (!SABOTAGED(t->hides_deletions))
-        tables_list_change(&t->changes, (struct listed_change){.id = queue->meta.id});
+        tables_list_change(t->changes, (struct listed_change){.id = queue->meta.id});
     sorted_set_remove(&t->with_jobs, &queue->meta.id, compare_queue_id);
     sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
     if (sorted_set_remove(&queue->vhost->streams, queue->meta.name, compare_queue_name) != NULL)
@@ -854,9 +855,9 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
 
 /* ---- all tables ---- */
 
-void queue_tables_init(struct queue_tables *t)
+void queue_tables_init(struct queue_tables *t, struct change_list *changes)
 {
-    *t = (struct queue_tables){.changes = {.first = 1, .end = 1}};
+    *t = (struct queue_tables){.changes = changes};
     (void)tables_add_vhost(t, VHOST_DEFAULT);
 }
 
@@ -867,7 +868,6 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->transient, NULL);
     sorted_set_clear(&t->attached, NULL);
     sorted_set_clear(&t->with_jobs, NULL);
-    free(t->changes.ring);
     sorted_set_clear(&t->groups, definition_free);
     sorted_set_clear(&t->saved_cursors, definition_free);
     for (size_t i = 0; i < t->receipt_count; i++)
@@ -909,4 +909,14 @@ int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord
         definition_free(old);
     }
     return 0;
+}
+
+void queue_record_set_author(Flotilla__QueueRecord *record, uint32_t parts, Flotilla__Author *author)
+{
+    if (parts & AUTHORED_TOPIC)
+        record->topic_author = author;
+    if (parts & AUTHORED_WEBHOOK)
+        record->webhook_author = author;
+    if (parts & AUTHORED_DEAD_LETTERS)
+        record->dead_letter_author = author;
 }

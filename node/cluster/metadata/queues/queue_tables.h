@@ -14,6 +14,7 @@
 
 #include "node/base/list.h"
 #include "node/base/sorted_set.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/record.h"
 #include "proto/queue/policy.h"
@@ -55,7 +56,7 @@ struct queue_entry {
     struct vhost_entry *vhost;
     struct list inbound;
     char *dead_letter_target; /* Its key in `dead_letter_sources`, or NULL. */
-    int64_t *stream_limits; /* For a stream that owns its topic, the values that it last gave to it. */
+    int64_t *stream_limits;   /* For a stream that owns its topic, the values that it last gave to it. */
 };
 
 struct exchange_entry {
@@ -92,28 +93,16 @@ struct policy_entry {
     struct queue_setting settings[];
 };
 
-/* See changes.h. */
-struct change_list {
-    struct listed_change {
-        uint64_t id;
-        bool is_group;
-    } * ring;
-    uint64_t first, end; /* The cursors from which it is complete, and that follow its last change. */
-};
-
-void tables_list_change(struct change_list *list, struct listed_change change);
-
 struct queue_tables {
-    struct change_list changes;
-    uint64_t version; /* See metadata_queues_version. It is local to the node. */
+    struct change_list *changes; /* That of the metadata. */
+    uint64_t version;            /* See metadata_queues_version. It is local to the node. */
     uint64_t last_queue_id;
-    struct sorted_set vhosts;    /* By name. */
-    struct sorted_set queues;    /* By id. */
-    struct sorted_set with_jobs; /* By id; see metadata_each_queue_with_job. */
-    struct sorted_set attached;  /* By id. */
-    size_t private_partitions;   /* Of the queues' own topics and inboxes. */
-    struct sorted_set transient; /* The transient queues, by owner and id. */
-    struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
+    struct sorted_set vhosts;        /* By name. */
+    struct sorted_set queues;        /* By id. */
+    struct sorted_set with_jobs;     /* By id; see metadata_each_queue_with_job. */
+    struct sorted_set attached;      /* By id. */
+    struct sorted_set transient;     /* The transient queues, by owner and id. */
+    struct sorted_set groups;        /* Flotilla__GroupSettingsRecord, by name. */
     struct sorted_set saved_cursors; /* Flotilla__SavedCursor; see saved_cursors.h. */
     size_t exchange_count, binding_count;
     size_t policy_count, policy_conflicts; /* The second one counts queues. */
@@ -130,7 +119,7 @@ struct queue_tables {
 /* ---- queue_tables.c. The functions that add an entry copy the record, and check it, but not the limits on
  * the tables. They return 0, or an error without having changed anything. ---- */
 
-void queue_tables_init(struct queue_tables *t);
+void queue_tables_init(struct queue_tables *t, struct change_list *changes);
 void queue_tables_close(struct queue_tables *t);
 /* Sets the version, and marks every queue as changed in it. */
 void queue_tables_set_version(struct queue_tables *t, uint64_t version);
@@ -196,14 +185,6 @@ uint64_t subscription_cost(const struct binding_meta *binding); /* See binding_c
 void tables_sync_stream(struct metadata *m, struct queue_entry *queue);
 /* Does the same for the topic's stream, if it has one. It must follow every change of a topic's config. */
 void tables_sync_stream_of(struct metadata *m, const struct topic_meta *topic);
-
-/* ---- queue_apply.c ---- */
-
-/* These two precede and follow the commands of a batch. The second stores its receipt. */
-void queues_begin_batch(struct metadata *m, const Flotilla__CommandBatch *batch);
-void queues_end_batch(struct metadata *m, const Flotilla__QueueReceipt *receipt);
-/* Returns the queue id for the receipt of a command that has just had this result. */
-uint64_t queues_receipt_id(const struct metadata *m, const Flotilla__MetadataCommand *command, int status);
 
 /* ---- policy_tables.c ---- */
 

@@ -1,6 +1,7 @@
+#include "node/cluster/metadata/queues/removals.h"
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/queues/removals.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
@@ -24,7 +25,7 @@ static const Flotilla__RemovedObject *find_object(const Flotilla__Removal *remov
 uint64_t metadata_lifted_fence(const struct metadata *m, const uint8_t *topic_id, uint64_t queue_id)
 {
     if (queue_id != 0) {
-        const struct queue_entry *q = tables_queue_by_id(&m->queues, queue_id);
+        const struct queue_entry *q = tables_queue_by_id(m->queues, queue_id);
         return q != NULL ? q->record->lifted_fence : 0;
     }
     const struct topic_entry *topic = tables_topic_by_id(m, topic_id, TOPIC_ID_SIZE);
@@ -36,15 +37,15 @@ static void lift_queue_fence(struct metadata *m, struct queue_entry *q, uint64_t
 {
     /* Measuring a record is slow, and the lowest 7 bits of a varint that is not 0 do not affect its size. */
     bool may_grow = (fence ^ q->record->lifted_fence) > INT8_MAX || q->record->lifted_fence == 0;
-    m->queues.bytes -= may_grow ? definition_size(&q->record->base) : 0;
+    m->queues->bytes -= may_grow ? definition_size(&q->record->base) : 0;
     q->record->lifted_fence = max_u64(q->record->lifted_fence, fence);
-    m->queues.bytes += may_grow ? definition_size(&q->record->base) : 0;
+    m->queues->bytes += may_grow ? definition_size(&q->record->base) : 0;
 }
 
 /* Each node matches policies at its own pace, so the result must not depend on which queues they select. */
 void removals_prepare_policy_change(struct metadata *m, const char *vhost)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    const struct vhost_entry *v = tables_vhost(m->queues, vhost);
     bool sets_expiry = false;
     for (size_t i = 0; v != NULL && i < v->policies.count; i++)
         sets_expiry |= policy_value(v->policies.items[i], "expires") != NULL;
@@ -60,7 +61,7 @@ int removals_lift_fences(struct metadata *m, const Flotilla__Removal *removal)
     if (topic != NULL)
         topic->meta.lifted_fence = max_u64(topic->meta.lifted_fence, find_object(removal, 0)->fence);
     for (size_t i = 0; i < removal->n_objects; i++) {
-        struct queue_entry *q = tables_queue_by_id(&m->queues, removal->objects[i]->queue_id);
+        struct queue_entry *q = tables_queue_by_id(m->queues, removal->objects[i]->queue_id);
         if (q != NULL)
             lift_queue_fence(m, q, removal->objects[i]->fence);
     }
@@ -144,6 +145,7 @@ static int delete_topic(struct metadata *m, struct topic_entry *topic, const str
         log_queue(m, &q->meta, removal);
         tables_remove_queue(m, q, NULL);
     }
+    m->queues->version++; /* Routers also publish to topics without queues. */
     tables_delete_topic(m, topic);
     return 0;
 }

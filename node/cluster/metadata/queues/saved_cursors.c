@@ -2,6 +2,7 @@
 
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 
 static int compare_user(const void *key, const void *item)
@@ -19,13 +20,13 @@ static int compare(const void *key, const void *item)
 
 const Flotilla__SavedCursor *metadata_saved_cursor(const struct metadata *m, const Flotilla__SavedCursor *key)
 {
-    return sorted_set_find(&m->queues.saved_cursors, key, compare);
+    return sorted_set_find(&m->queues->saved_cursors, key, compare);
 }
 
 const Flotilla__SavedCursor *metadata_saved_cursor_from(const struct metadata *m,
                                                         const Flotilla__SavedCursor *key, size_t skip)
 {
-    const struct sorted_set *table = &m->queues.saved_cursors;
+    const struct sorted_set *table = &m->queues->saved_cursors;
     size_t index = sorted_set_position(table, key, compare) + skip;
     return index < table->count ? table->items[index] : NULL;
 }
@@ -61,7 +62,7 @@ static bool evict(struct sorted_set *table, size_t first, size_t end, int64_t no
 /* The users of a scope together have the limit of one user. */
 static bool is_scope_full(const struct metadata *m, uint64_t scope, int64_t now_ms)
 {
-    const struct sorted_set *table = &m->queues.saved_cursors;
+    const struct sorted_set *table = &m->queues->saved_cursors;
     size_t count = 0, limit = metadata_limit(m, LIMIT_USER_SAVED_CURSORS);
     if (scope == 0 || table->count < limit)
         return false;
@@ -74,7 +75,7 @@ static bool is_scope_full(const struct metadata *m, uint64_t scope, int64_t now_
 
 static bool make_space(struct metadata *m, const Flotilla__SavedCursor *b, int64_t now_ms)
 {
-    struct sorted_set *table = &m->queues.saved_cursors;
+    struct sorted_set *table = &m->queues->saved_cursors;
     size_t first = sorted_set_position(table, b, compare_user),
            end = first + metadata_limit(m, LIMIT_USER_SAVED_CURSORS);
     if (end <= table->count && compare_user(b, table->items[end - 1]) == 0)
@@ -84,7 +85,7 @@ static bool make_space(struct metadata *m, const Flotilla__SavedCursor *b, int64
 
 int saved_cursors_apply(struct metadata *m, const Flotilla__PutSavedCursor *change)
 {
-    struct sorted_set *table = &m->queues.saved_cursors;
+    struct sorted_set *table = &m->queues->saved_cursors;
     const Flotilla__SavedCursor *b = change->saved_cursor;
     if (b == NULL)
         return ERR_INVALID_ARGUMENT;

@@ -1,5 +1,6 @@
 /* Keeps a stream and its topic consistent; see streams.h. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -160,8 +161,8 @@ void tables_sync_stream(struct metadata *m, struct queue_entry *queue)
     struct limit limits[STREAM_LIMITS];
     if (queue->is_only_compacted == topic_config_deletes(&topic->meta.config)) {
         queue->is_only_compacted = !queue->is_only_compacted;
-        tables_match_queue(&m->queues, queue);
-        tables_note_queue_change(&m->queues, queue);
+        tables_match_queue(m->queues, queue);
+        tables_note_queue_change(m->queues, queue);
     }
     bool has_changed = save_own_retention(queue, &topic->meta);
     limits_of(&queue->meta, settings, limits);

@@ -1,5 +1,6 @@
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/selector/filter_policy.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
@@ -206,7 +207,7 @@ const struct subscription *metadata_subscription(const struct metadata *m, const
                                                  const char *topic, const char *queue)
 {
     const struct binding_entry *b =
-        tables_subscription(tables_exchange(tables_vhost(&m->queues, vhost), topic), queue);
+        tables_subscription(tables_exchange(tables_vhost(m->queues, vhost), topic), queue);
     return b != NULL ? b->subscription : NULL;
 }
 

@@ -3,7 +3,10 @@
 #include "node/cluster/metadata/recovery/loss.h"
 
 #include "node/base/logger.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/kafka/migration.h"
 #include "proto/queue/message.h"
 #include "proto/util/minmax.h"
@@ -160,14 +163,14 @@ void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
 
     m->next_producer_id = advance(m->next_producer_id, floor, 1, DISTANCE_MIN);
     m->recovery.first_producer_id = m->recovery.restored_producer_id = m->next_producer_id;
-    m->queues.last_queue_id =
-        (uint64_t)advance((int64_t)m->queues.last_queue_id, floor, OFFSETS_PER_QUEUE_ID, DISTANCE_MIN);
-    int64_t schema_id = advance(m->schemas.last_id, floor, OFFSETS_PER_SCHEMA_ID, SCHEMA_DISTANCE_MIN);
+    m->queues->last_queue_id =
+        (uint64_t)advance((int64_t)m->queues->last_queue_id, floor, OFFSETS_PER_QUEUE_ID, DISTANCE_MIN);
+    int64_t schema_id = advance(m->schemas->last_id, floor, OFFSETS_PER_SCHEMA_ID, SCHEMA_DISTANCE_MIN);
     if (schema_id > INT32_MAX - DISTANCE_MIN) /* Imported ids can be that high. */
-        schema_id = m->schemas.last_id + ((int64_t)INT32_MAX - m->schemas.last_id) / 2;
-    m->schemas.last_id = (int32_t)schema_id;
+        schema_id = m->schemas->last_id + ((int64_t)INT32_MAX - m->schemas->last_id) / 2;
+    m->schemas->last_id = (int32_t)schema_id;
     m->version = (uint64_t)advance((int64_t)m->version, floor, 1, DISTANCE_MIN);
-    m->access.sessions.floor = m->version; /* The lost history may have logged out any session. */
+    m->access->sessions.floor = m->version; /* The lost history may have logged out any session. */
 
     for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next) {
         int64_t own = topic->meta.offset_floor;

@@ -1,27 +1,14 @@
 /* The commands with which the cluster continues without lost nodes (decision 81) or lost records. */
+#include "node/cluster/metadata/recovery/recovery_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
 /* The lost end of the metadata log may have assigned ids that surviving nodes and logs still carry. It is
- * assumed to have assigned fewer than these. Node ids skip less, because operators type them. */
-static const uint64_t skipped_ids = UINT64_C(1) << 32;
+ * assumed to have assigned fewer than SKIPPED_GROUP_IDS. Node ids skip less, because operators type them. */
 enum { SKIPPED_NODE_IDS = 100, RECOVERIES_MAX = 1 << 16 };
 #define LOSS_NUMBER_MAX (UINT64_C(1) << 56) /* Sums of such times and offsets cannot overflow. */
-
-bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id)
-{
-    for (size_t i = 0; i < m->recovery.count; i++)
-        if (raft_group_id - m->recovery.skipped_group_ids[i] < skipped_ids)
-            return true;
-    return false;
-}
-
-int64_t metadata_recovered_producer_id(const struct metadata *m)
-{
-    return m->recovery.first_producer_id;
-}
 
 static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
 {
@@ -42,7 +29,7 @@ static int record_loss(struct metadata *m, const Flotilla__Loss *loss)
     if (m->recovery.count >= RECOVERIES_MAX)
         return ERR_TOO_LARGE;
     note_skipped(&m->recovery, m->next_group_id);
-    m->next_group_id += skipped_ids;
+    m->next_group_id += SKIPPED_GROUP_IDS;
     loss_apply(m, loss);
     return 0;
 }

@@ -3,6 +3,7 @@
  * command. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/error.h"
 #include <stdarg.h>
 #include <string.h>
@@ -45,7 +46,7 @@ static int check_space(const struct check *c, size_t added_bytes)
 {
     if (c->subject == NULL && !is_global(c->change))
         added_bytes += schema_subject_cost(c->change->subject);
-    if (c->m->schemas.bytes + added_bytes <= metadata_limit(c->m, LIMIT_REGISTRY_BYTES))
+    if (c->m->schemas->bytes + added_bytes <= metadata_limit(c->m, LIMIT_REGISTRY_BYTES))
         return 0;
     return reject_at_limit(c, LIMIT_REGISTRY_BYTES);
 }
@@ -72,7 +73,7 @@ static int check_import(const struct check *c)
 /* Chooses the id and the version, unless the change has them. */
 static int assign_numbers(struct check *c)
 {
-    const struct schema_tables *t = &c->m->schemas;
+    const struct schema_tables *t = c->m->schemas;
     const struct schema_version *same = schema_subject_find(c->subject, &c->schema, false);
     const struct schema_version *latest = schema_subject_latest(c->subject, true);
     int32_t last_version = latest != NULL ? latest->version : 0;
@@ -252,7 +253,7 @@ int command_change_schemas(struct metadata *m, const Flotilla__MetadataCommand *
     int rc = check_change(&c);
     if (rc != 0)
         return rc;
-    struct schema_tables *t = &m->schemas;
+    struct schema_tables *t = m->schemas;
     struct schema_subject *s = schema_tables_put_subject(t, change->subject);
     if (change->action == SCHEMA_REGISTER && takes_initial_level(t, s))
         s->compatibility = change->setting;

@@ -1,6 +1,7 @@
 /* Converts the schema registry to and from its protobuf records. */
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -119,9 +120,9 @@ static bool restore_schema(struct metadata *m, const Flotilla__SchemaRecord *rec
 {
     struct schema_meta schema;
     struct schema_reference references[SCHEMA_REFERENCES_MAX];
-    if (!schema_decode(record, &schema, references) || schema.id <= m->schemas.last_id)
+    if (!schema_decode(record, &schema, references) || schema.id <= m->schemas->last_id)
         return false;
-    schema_tables_put(&m->schemas, &schema);
+    schema_tables_put(m->schemas, &schema);
     return true;
 }
 
@@ -138,13 +139,13 @@ static bool restore_subject(struct metadata *m, const Flotilla__SchemaSubjectRec
 {
     if (!schema_subject_name_is_valid(record->name) || metadata_schema_subject(m, record->name) != NULL)
         return false;
-    struct schema_subject *s = schema_tables_put_subject(&m->schemas, record->name);
+    struct schema_subject *s = schema_tables_put_subject(m->schemas, record->name);
     for (size_t i = 0; i < record->n_versions; i++) {
         const Flotilla__SchemaVersionRecord *r = record->versions[i];
         const struct schema_version v = {r->version, r->is_deleted, metadata_schema(m, r->id), r->creator};
         if (v.schema == NULL || v.version <= (i > 0 ? record->versions[i - 1]->version : 0))
             return false;
-        schema_tables_put_version(&m->schemas, s, v);
+        schema_tables_put_version(m->schemas, s, v);
     }
     return restore_settings(s, record);
 }
@@ -152,8 +153,8 @@ static bool restore_subject(struct metadata *m, const Flotilla__SchemaSubjectRec
 /* Returns true if every schema has a subject, and every reference a version. */
 static bool links_hold(const struct metadata *m)
 {
-    for (size_t i = 0; i < m->schemas.by_id.count; i++) {
-        const struct schema_meta *schema = m->schemas.by_id.items[i];
+    for (size_t i = 0; i < m->schemas->by_id.count; i++) {
+        const struct schema_meta *schema = m->schemas->by_id.items[i];
         if (schema_meta_subject_at(schema, 0) == NULL)
             return false;
         for (size_t j = 0; j < schema->reference_count; j++)
@@ -165,7 +166,7 @@ static bool links_hold(const struct metadata *m)
 
 int schemas_restore(struct metadata *m, const Flotilla__SchemasSnapshot *snapshot)
 {
-    struct schema_tables *t = &m->schemas;
+    struct schema_tables *t = m->schemas;
     bool is_valid = snapshot->global != NULL && restore_settings(&t->global, snapshot->global);
     for (size_t i = 0; is_valid && i < snapshot->n_schemas; i++)
         is_valid = restore_schema(m, snapshot->schemas[i]);

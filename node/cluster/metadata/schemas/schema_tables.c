@@ -1,4 +1,5 @@
 /* Stores and looks up schemas, subjects and versions. */
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -154,17 +155,17 @@ const struct schema_meta *schema_tables_find(const struct schema_tables *t, cons
 
 const struct schema_meta *metadata_schema(const struct metadata *m, int32_t id)
 {
-    return sorted_set_find(&m->schemas.by_id, &(struct schema_meta){.id = id}, compare_id);
+    return sorted_set_find(&m->schemas->by_id, &(struct schema_meta){.id = id}, compare_id);
 }
 
 size_t metadata_schema_count(const struct metadata *m)
 {
-    return m->schemas.by_id.count;
+    return m->schemas->by_id.count;
 }
 
 size_t metadata_schema_bytes(const struct metadata *m)
 {
-    return m->schemas.bytes;
+    return m->schemas->bytes;
 }
 
 /* ---- uses ---- */
@@ -272,14 +273,6 @@ void schema_tables_remove_version(struct schema_tables *t, struct schema_subject
 
 /* ---- subjects ---- */
 
-bool schema_subject_name_is_valid(const char *name)
-{
-    size_t size = 0;
-    while ((unsigned char)name[size] >= ' ' && name[size] != '\x7f')
-        size++;
-    return name[size] == '\0' && size > 0 && size <= SCHEMA_SUBJECT_MAX;
-}
-
 size_t schema_subject_cost(const char *name)
 {
     return OBJECT_BYTES + strlen(name);
@@ -317,32 +310,32 @@ void schema_tables_prune(struct schema_tables *t, struct schema_subject *s)
 
 const struct schema_subject *metadata_schema_subject(const struct metadata *m, const char *name)
 {
-    return name != NULL ? sorted_set_find(&m->schemas.subjects, name, compare_name) : NULL;
+    return name != NULL ? sorted_set_find(&m->schemas->subjects, name, compare_name) : NULL;
 }
 
 size_t metadata_schema_subject_count(const struct metadata *m)
 {
-    return m->schemas.subjects.count;
+    return m->schemas->subjects.count;
 }
 
 const struct schema_subject *metadata_schema_subject_at(const struct metadata *m, size_t index)
 {
-    return m->schemas.subjects.items[index];
+    return m->schemas->subjects.items[index];
 }
 
 enum schema_compatibility metadata_schema_compatibility(const struct metadata *m, const char *subject)
 {
     const struct schema_subject *s = metadata_schema_subject(m, subject);
     if (s == NULL || s->compatibility == SCHEMA_COMPATIBILITY_UNSET)
-        s = &m->schemas.global;
+        s = &m->schemas->global;
     return s->compatibility != SCHEMA_COMPATIBILITY_UNSET ? s->compatibility : SCHEMA_BACKWARD;
 }
 
 enum schema_mode metadata_schema_mode(const struct metadata *m, const char *subject)
 {
     const struct schema_subject *s = metadata_schema_subject(m, subject);
-    if (s == NULL || s->mode == SCHEMA_MODE_UNSET || m->schemas.global.mode == SCHEMA_READONLY_OVERRIDE)
-        s = &m->schemas.global;
+    if (s == NULL || s->mode == SCHEMA_MODE_UNSET || m->schemas->global.mode == SCHEMA_READONLY_OVERRIDE)
+        s = &m->schemas->global;
     return s->mode != SCHEMA_MODE_UNSET ? s->mode : SCHEMA_READWRITE;
 }
 
@@ -351,7 +344,7 @@ uint64_t metadata_schema_revision(const struct metadata *m, const char *subject)
     /* Both terms are metadata versions, so each change gives a sum above all earlier ones. The lowest bit
      * separates those sums from the revisions of a missing subject. */
     const struct schema_subject *s = metadata_schema_subject(m, subject);
-    return 2 * m->schemas.global.changed + (s != NULL ? 2 * s->changed + 1 : 0);
+    return 2 * m->schemas->global.changed + (s != NULL ? 2 * s->changed + 1 : 0);
 }
 
 /* ---- receipts ---- */
@@ -365,9 +358,9 @@ void schema_tables_put_receipt(struct schema_tables *t, struct schema_receipt re
 
 const struct schema_receipt *schemas_receipt(const struct metadata *m, uint64_t change_id)
 {
-    for (size_t i = m->schemas.receipt_count; i-- > 0;)
-        if (m->schemas.receipts[i].change_id == change_id)
-            return &m->schemas.receipts[i];
+    for (size_t i = m->schemas->receipt_count; i-- > 0;)
+        if (m->schemas->receipts[i].change_id == change_id)
+            return &m->schemas->receipts[i];
     return NULL;
 }
 

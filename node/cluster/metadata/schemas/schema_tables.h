@@ -4,6 +4,7 @@
 
 #include "node/base/sorted_set.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/arena.h"
 #include "proto/error.h"
@@ -74,5 +75,7 @@ bool schema_decode(const Flotilla__SchemaRecord *record, struct schema_meta *sch
                    struct schema_reference references[SCHEMA_REFERENCES_MAX]);
 /* Fills the empty registry of `m`. Returns 0 or ERR_CORRUPT. */
 int schemas_restore(struct metadata *m, const Flotilla__SchemasSnapshot *snapshot);
+
+command_apply_fn command_change_schemas;
 
 #endif

@@ -11,6 +11,7 @@
 #ifndef CLUSTER_METADATA_SCHEMAS_SCHEMAS_H
 #define CLUSTER_METADATA_SCHEMAS_SCHEMAS_H
 
+#include "node/cluster/metadata/topic_config.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -19,7 +20,6 @@ struct metadata;
 
 /* These limits decide whether a command succeeds, so changing one changes the format. */
 enum {
-    SCHEMA_SUBJECT_MAX = 255,             /* Bytes in the name of a subject. */
     SCHEMA_REFERENCE_NAME_MAX = 1024,     /* Bytes in the name of a reference. */
     SCHEMA_REFERENCES_MAX = 100,          /* Direct references of one schema. */
     SCHEMA_IMPORTED_NUMBER_MAX = 1 << 30, /* An import cannot use up the ids or the version numbers. */
@@ -94,7 +94,6 @@ size_t metadata_schema_count(const struct metadata *m);
 /* Returns an upper bound on the size of all schemas, subjects and versions in a snapshot. */
 size_t metadata_schema_bytes(const struct metadata *m);
 
-bool schema_subject_name_is_valid(const char *name);
 const struct schema_subject *metadata_schema_subject(const struct metadata *m, const char *name);
 /* Iterate over the subjects in name order. */
 size_t metadata_schema_subject_count(const struct metadata *m);

@@ -1,8 +1,11 @@
 /* Compares changes of users, ACLs and quotas with the rights of a delegate; see delegate.h. */
+#include "node/cluster/metadata/shares/delegate.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/metadata/record.h"
-#include "node/cluster/metadata/shares/delegate.h"
+#include "node/cluster/metadata/shares/usage.h"
 #include "node/env/sabotage.h"
 #include "node/security/names.h"
 #include "proto/error.h"
@@ -407,8 +410,7 @@ static void count_added(struct usage *u, const Flotilla__MetadataCommand *comman
         add_amount(u, command->alter_key->user, LIMIT_ACCESS_KEYS, !command->alter_key->remove);
     } else if (command->command_case == COMMAND(ALTER_QUOTA)) {
         const struct quota_meta quota = quota_decode(command->alter_quota->quota);
-        add_amount(u, quota.entity.user, LIMIT_QUOTAS,
-                   access_tables_quota(&m->access, &quota.entity) == NULL);
+        add_amount(u, quota.entity.user, LIMIT_QUOTAS, access_tables_quota(m->access, &quota.entity) == NULL);
     } else if (command->command_case == COMMAND(CREATE_ACLS)) {
         for (size_t i = 0; i < command->create_acls->n_rules; i++)
             count_if_new(u, command->create_acls->rules[i]);

@@ -6,6 +6,7 @@
 #include "node/base/hash.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/shares/state_memory.h"
+#include "node/cluster/metadata/shares/usage.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/definitions/definition_op.h"

@@ -1,6 +1,7 @@
 /* Creates an object through each protocol, and checks that every tool treats all of them by the same rule
  * (proto/management.h). */
 #include "node/archive/clone/internal.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/management_record.h"
 #include "node/env/env_ops.h"
 #include "node/env/http_client.h"

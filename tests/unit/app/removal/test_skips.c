@@ -2,6 +2,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
 #include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/loss_event.h"

@@ -3,6 +3,8 @@
 #include "node/archive/backup/backup.h"
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/cluster/role/role.h"
@@ -89,7 +91,7 @@ static struct counters read_counters(struct local_nodes *c)
         {"leader epoch", (int64_t)raft_group_term(consensus_running_group(c->nodes[0]->consensus,
                                                                           t->partitions[0].raft_group_id))},
         {"producer id", metadata_next_producer_id(m)},
-        {"schema id", m->schemas.last_id},
+        {"schema id", m->schemas->last_id},
         {"queue id", (int64_t)metadata_last_queue_id(m)},
         {"metadata version", (int64_t)metadata_version(m)},
         {"history of receipts and group members", metadata_restored_producer_id(m)},

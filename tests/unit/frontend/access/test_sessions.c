@@ -2,7 +2,9 @@
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/frontend/http/endpoints.h"
@@ -325,7 +327,7 @@ static void test_restore_revives_no_session(void **state)
 
     /* A new cluster has the same node ids and users, but neither the keys nor the logouts. */
     struct metadata *host = copy_metadata();
-    browser_sessions_copy(&host->access.sessions, &(struct browser_sessions){.realm = 1});
+    browser_sessions_copy(&host->access->sessions, &(struct browser_sessions){.realm = 1});
     struct metadata *other = restore(archived, host);
     assert_int_equal(check_with(other, ended), ERR_AUTHENTICATION_FAILED);
     metadata_destroy(other);
@@ -352,7 +354,7 @@ static void test_recovery_that_may_lose_a_logout_ends_all_sessions(void **state)
             metadata_apply(m, packed, flotilla__metadata_entry__pack(METADATA_ENTRY(&command), packed)), 0);
         assert_int_equal(check_with(m, cookie), is_lossy ? ERR_AUTHENTICATION_FAILED : 0);
     }
-    assert_false(browser_session_is_logged_out(&m->access.sessions, 1, 1, metadata_version(m)));
+    assert_false(browser_session_is_logged_out(&m->access->sessions, 1, 1, metadata_version(m)));
     metadata_destroy(m);
 }
 
@@ -395,7 +397,7 @@ static void test_dropped_logouts_stay_in_effect_also_in_a_snapshot(void **state)
 
 static void test_keys_of_a_node_are_limited_and_expire_after_their_replacement(void **state)
 {
-    struct metadata m = {0};
+    struct metadata *m = metadata_create();
     (void)state;
     for (uint64_t n = 1; n <= SESSION_KEYS_PER_NODE + 2; n++) {
         uint8_t key[SESSION_KEY_SIZE] = {0};
@@ -404,16 +406,16 @@ static void test_keys_of_a_node_are_limited_and_expire_after_their_replacement(v
         record.node_id = n == 1 ? 1 : 2;
         record.created_ms = (int64_t)n * 1000;
         record.public_key = (ProtobufCBinaryData){sizeof(key), key};
-        browser_sessions_add_key(&m, &record);
-        browser_sessions_add_key(&m, &record);
+        browser_sessions_add_key(m, &record);
+        browser_sessions_add_key(m, &record);
     }
-    assert_int_equal(m.access.sessions.key_count, 1 + SESSION_KEYS_PER_NODE);
-    assert_int_equal(m.access.sessions.realm, 1);
-    assert_non_null(metadata_session_key(&m, 1, INT64_MAX));
-    assert_null(metadata_session_key(&m, 2, 0));
-    assert_non_null(metadata_session_key(&m, 3, 4000));
-    assert_null(metadata_session_key(&m, 3, 4001));
-    browser_sessions_close(&m.access.sessions);
+    assert_int_equal(m->access->sessions.key_count, 1 + SESSION_KEYS_PER_NODE);
+    assert_int_equal(m->access->sessions.realm, 1);
+    assert_non_null(metadata_session_key(m, 1, INT64_MAX));
+    assert_null(metadata_session_key(m, 2, 0));
+    assert_non_null(metadata_session_key(m, 3, 4000));
+    assert_null(metadata_session_key(m, 3, 4001));
+    metadata_destroy(m);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)

@@ -1,5 +1,6 @@
 /* Tests consumer groups over the native protocol, on three nodes with a simulated clock. */
 #include "node/app/node_internal.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"

@@ -1,5 +1,6 @@
-#include "node/cluster/metadata/commands.h"
 #include "tests/unit/queue/move/world.h"
+#include "node/cluster/metadata/commands.h"
+#include "node/cluster/metadata/log/state_machine.h"
 
 #include "node/cluster/metadata/queues/policies.h"
 #include "proto/util/memory.h"

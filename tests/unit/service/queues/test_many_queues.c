@@ -1,6 +1,7 @@
 /* Tests that a node visits only the queues that have changed or are active, and still misses nothing. */
 #include "node/app/node_internal.h"
 #include "node/cluster/metadata/changes.h"
+#include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/queue/runtime_figures.h"
 #include "node/queue/runtime_internal.h"
@@ -25,7 +26,7 @@ static void test_reader_gets_all_changes_or_must_compare_everything(void **state
     assert_false(metadata_read_changes(m, &cursor, visitor, &count));
     uint64_t slow = cursor;
     for (uint64_t id = 1; id <= CHANGES_KEPT + 1; id++) {
-        tables_list_change(&m->queues.changes, (struct listed_change){.id = id});
+        tables_list_change(m->changes, (struct listed_change){.id = id});
         assert_true(id < CHANGES_KEPT || metadata_read_changes(m, &cursor, visitor, &count));
     }
     assert_int_equal(count, CHANGES_KEPT + 1);
