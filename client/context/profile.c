@@ -1,4 +1,4 @@
-/* Reads, writes and combines connection profiles, and creates clients from them. */
+/* Reads, writes and combines connection profiles. */
 #include "client/context/profile.h"
 
 #include <errno.h>
@@ -183,7 +183,7 @@ bool client_profile_load(struct client_profile *profile, const char *path, struc
     return ok;
 }
 
-/* ---- clients ---- */
+/* ---- options ---- */
 
 void client_profile_from_options(struct client_profile *profile, const struct flotilla_options *options)
 {
@@ -213,22 +213,5 @@ int client_profile_to_options(const struct client_profile *profile, struct floti
                 flotilla_options_set(options, f->option, client_profile_get(profile, f), error, error_size);
         }
     }
-    return status;
-}
-
-int client_profile_connect(struct flotilla_client **client, const char *bootstrap,
-                           const struct client_profile *profile, struct flotilla_options *options,
-                           char *error, size_t error_size)
-{
-    struct flotilla_options *own = NULL;
-    if (options == NULL && (options = own = flotilla_options_create()) == NULL) {
-        abort();
-    }
-    *client = NULL;
-    int status = profile != NULL ? client_profile_to_options(profile, options, error, error_size) : 0;
-    if (status == 0) {
-        status = flotilla_client_create(client, bootstrap, options, error, error_size);
-    }
-    flotilla_options_destroy(own);
     return status;
 }

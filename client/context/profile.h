@@ -1,5 +1,5 @@
 /* A profile describes how to connect to one cluster: its address, the CA to trust, and the credentials. Every
- * client of the tool is created from one, by client_profile_connect.
+ * client of the tool is created from one, by cli_connect_profile.
  *
  * A profile's file is a JSON object whose keys are in client_profile_fields. It holds the paths of secrets,
  * never the secrets themselves. context.h stores such files under a name. */
@@ -63,16 +63,9 @@ bool client_profile_load(struct client_profile *profile, const char *path, struc
 
 /* Initializes a profile with the options in client_profile_fields. */
 void client_profile_from_options(struct client_profile *profile, const struct flotilla_options *options);
-/* This function and the next stand in for public functions, and report errors as those do.
- *
- * Sets the option of each field that is set. Returns 0 or an error of flotilla_options_set. */
+/* Sets the option of each field that is set. Returns 0, or the error of flotilla_options_set and its text. */
 int client_profile_to_options(const struct client_profile *profile, struct flotilla_options *options,
                               char *error, size_t error_size);
-/* Works like flotilla_client_create, but first adds the TLS and login options of `profile` to `options`. Both
- * may be NULL. It does not use `profile->bootstrap` or the environment. */
-int client_profile_connect(struct flotilla_client **client, const char *bootstrap,
-                           const struct client_profile *profile, struct flotilla_options *options,
-                           char *error, size_t error_size);
 
 /* Replaces the file at `path` with `text` atomically and durably, with mode 0600. Returns false after setting
  * `error`. */

@@ -1,6 +1,7 @@
 /* Implements the thread that samples acknowledgements and committed offsets. */
 #include "tests/torture/monitor.h"
 
+#include "client/cli/base/connect_profile.h"
 #include "tests/torture/torture.h"
 
 enum { SAMPLE_INTERVAL_MS = 100, QUERY_TIMEOUT_MS = 2000, PROGRESS_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
@@ -61,7 +62,7 @@ void monitor_start(struct monitor *monitor, const char *bootstrap, const struct 
         client->ack_pause = client->commit_pause = (struct pause_meter){.partitions = client->partitions};
     }
     monitor_expect_outage(monitor);
-    assert_int_equal(client_profile_connect(&monitor->connection, bootstrap, profile, NULL, NULL, 0), 0);
+    assert_int_equal(cli_connect_profile(&monitor->connection, bootstrap, profile, NULL, NULL, 0), 0);
     assert_int_equal(pthread_create(&monitor->thread, NULL, monitor_main, monitor), 0);
 }
 

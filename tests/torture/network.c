@@ -1,4 +1,5 @@
 /* The torture test's network faults: cut links, slow links and invalid connections to every port. */
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/cluster/node_control.h"
 #include "tests/torture/torture.h"
 
@@ -81,7 +82,7 @@ static bool ask_node_to_drop(struct torture *t, unsigned others)
         }
     }
     snprintf(bootstrap, sizeof(bootstrap), "%s:%u", node->host, node->client_port);
-    bool ok = client_profile_connect(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
+    bool ok = cli_connect_profile(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
               cli_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL) == 0;
     flotilla_client_destroy(client);
     return ok;

@@ -1,5 +1,6 @@
 #include "client/cli/doctor/bundle.h"
 
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/doctor/tar.h"
 #include "client/cli/util/operation.h"
 #include "node/config/address.h"
@@ -134,7 +135,7 @@ static bool connect_to_node(struct cli_session *s, const json_t *node)
     address_format(cli_member_text(node, "host"), (uint16_t)cli_member_integer(node, "port"), address);
     bool is_created =
         flotilla_options_set(options, "client.id", FRAME_ADMIN_CLIENT_ID, CLI_ERROR(*s)) == 0 &&
-        client_profile_connect(&s->client, address, &s->target.profile, options, CLI_ERROR(*s)) == 0;
+        cli_connect_profile(&s->client, address, &s->target.profile, options, CLI_ERROR(*s)) == 0;
     flotilla_options_destroy(options);
     return is_created &&
            cli_client_call(s->client, "whoami", json_object(), false, PROBE_TIMEOUT_MS, NULL, &s->error) == 0;

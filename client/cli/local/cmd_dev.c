@@ -3,6 +3,7 @@
  * The node and `flotilla apply` are child processes in their own sessions, and die with this one. All signals
  * that matter are blocked, and the command reads them from one descriptor whenever it waits. */
 #include "client/cli/base/cli.h"
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/dev_ports.h"
 #include "client/cli/local/dev_settings.h"
@@ -193,7 +194,7 @@ static bool await_node(struct dev *d, const char *bootstrap)
     dev_ports_release(&d->ports);
     if (!keeps_running(d))
         return false;
-    if (client_profile_connect(&client, bootstrap, NULL, NULL, error, sizeof(error)) != 0) {
+    if (cli_connect_profile(&client, bootstrap, NULL, NULL, error, sizeof(error)) != 0) {
         cli_error(d->command, "%s", error);
         return false;
     }

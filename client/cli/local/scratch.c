@@ -1,5 +1,6 @@
 /* Operations on an entire local cluster: waiting until it or a new node is ready, starting a scratch cluster,
  * and destroying it. */
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 #include "client/cli/util/operation.h"
@@ -182,7 +183,7 @@ struct flotilla_client *local_connect_as_admin(struct local_cluster *c)
     struct flotilla_client *client = NULL;
     local_bootstrap(c, bootstrap, sizeof(bootstrap));
     bool ok = local_admin_profile(c, &profile) &&
-              client_profile_connect(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) == 0;
+              cli_connect_profile(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) == 0;
     return ok ? client : NULL;
 }
 

@@ -694,15 +694,16 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "set a client library option, such as group.instance.id=till-7; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };
-    char **rest = NULL, reason[256];
+    char **rest = NULL;
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, INT32_MAX);
     if (status != CLI_OK) {
         return status;
     }
 
-    if (format_check(c.format, reason, sizeof(reason)) != NULL) {
-        cli_error(self, "--format: %s", reason);
+    struct error invalid;
+    if (format_check(c.format, &invalid) != 0) {
+        cli_error(self, "--format: %s", invalid.message);
         cli_list_free(&settings);
         return CLI_USAGE;
     }

@@ -1,6 +1,7 @@
 /* Creates clients for commands and turns library errors into messages and exit statuses. */
 #include "client/cli/util/connect.h"
 
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/util/waits.h"
 #include "client/cli/util/wrong_kind.h"
 #include "proto/frame.h"
@@ -141,8 +142,8 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
             (struct wrong_address_watch){.command = command, .bootstrap = p->bootstrap, .uses_tls = uses_tls};
         wrong_address_watch(&target->watch, options);
         waits_report(command, options);
-        status = client_profile_connect(&client, cli_bootstrap(target), &target->profile, options, error,
-                                        sizeof(error));
+        status = cli_connect_profile(&client, cli_bootstrap(target), &target->profile, options, error,
+                                     sizeof(error));
     }
     flotilla_options_destroy(own);
     if (status != 0) {

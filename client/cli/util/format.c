@@ -8,20 +8,20 @@
 
 static const char tokens[] = "skoptThSK%";
 
-const char *format_check(const char *format, char *reason, size_t reason_size)
+int format_check(const char *format, struct error *error)
 {
     for (const char *at = format; *at != 0; at++) {
         if (*at == '%') {
             at++;
             if (*at == 0 || strchr(tokens, *at) == NULL) {
-                snprintf(reason, reason_size,
-                         "unknown token %%%c; valid tokens are %%s %%k %%o %%p %%t %%T %%h %%S %%K %%%%",
-                         *at != 0 ? *at : ' ');
-                return reason;
+                return error_set(
+                    error, ERR_INVALID_ARGUMENT,
+                    "unknown token %%%c; valid tokens are %%s %%k %%o %%p %%t %%T %%h %%S %%K %%%%",
+                    *at != 0 ? *at : ' ');
             }
         }
     }
-    return NULL;
+    return 0;
 }
 
 static void write_bytes(FILE *out, const void *data, size_t size)

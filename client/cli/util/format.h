@@ -3,11 +3,12 @@
 #define CLI_UTIL_FORMAT_H
 
 #include "flotilla.h"
+#include "proto/error.h"
 #include <stddef.h>
 #include <stdio.h>
 
-/* Returns NULL if the template is valid. Otherwise writes the problem to `reason` and returns `reason`. */
-const char *format_check(const char *format, char *reason, size_t reason_size);
+/* Returns 0 if the template is valid. */
+int format_check(const char *format, struct error *error);
 /* Writes a record according to a template that has passed format_check.
  *
  * The tokens are %s (value), %k (key), %o (offset), %p (partition), %t (topic), %T (timestamp in ms), %h

@@ -2,6 +2,7 @@
 #include "client/cli/workload/workload.h"
 
 #include "client/cli/base/cli.h"
+#include "client/cli/base/connect_profile.h"
 #include "flotilla.h"
 #include <string.h>
 
@@ -86,7 +87,7 @@ static void *producer_main(void *argument)
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
     flotilla_options_set(options, "client.id", "producer", NULL, 0);
-    if (client_profile_connect(&client, f->bootstrap, f->profile, options, f->error, sizeof(f->error)) == 0 &&
+    if (cli_connect_profile(&client, f->bootstrap, f->profile, options, f->error, sizeof(f->error)) == 0 &&
         flotilla_producer_create(&producer, client, options, on_delivery, f, f->error, sizeof(f->error)) ==
             0) {
         produce_all(f, producer);
@@ -169,7 +170,7 @@ static void *reader_main(void *argument)
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "group", r->verifier.name, NULL, 0);
     flotilla_options_set(options, "client.id", r->verifier.name, NULL, 0);
-    if (client_profile_connect(&client, f->bootstrap, f->profile, options, r->error, sizeof(r->error)) == 0 &&
+    if (cli_connect_profile(&client, f->bootstrap, f->profile, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_create(&consumer, client, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_subscribe(consumer, f->topic, FLOTILLA_PARTITION_ALL, FLOTILLA_START_COMMITTED, 0,
                                     r->error, sizeof(r->error)) == 0) {

@@ -435,9 +435,9 @@ bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_bat
 {
     if (core_error_is_retriable(status) || !inbox_batch_is_current(batch))
         return false;
-    struct core_topic *topic = core_topic_get(consumer->core, flotilla_batch_topic(batch));
+    struct core_topic *topic = core_topic_get(consumer->core, inbox_partition_topic(batch->partition));
     struct core_consumer_partition *p =
-        core_consumer_partition_find(consumer, topic, (uint32_t)flotilla_batch_partition(batch));
+        core_consumer_partition_find(consumer, topic, (uint32_t)inbox_partition_index(batch->partition));
     /* A fenced member joins again by itself, and reports its partitions as lost. */
     bool is_fenced = p->hold != HOLD_NONE && error_class_of(status) == ERROR_FENCED;
     struct error error;

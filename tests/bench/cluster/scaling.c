@@ -1,6 +1,7 @@
 /* Measures how one node scales with its cores. The topic has one replica and the same number of partitions
  * per core. Every record is a batch of its own, so the event loops are the bottleneck and not the disk. One
  * thread per core sends prebuilt requests (raw_producer.h), which costs far less than a client library. */
+#include "client/cli/base/connect_profile.h"
 #include "tests/bench/cluster/benchmarks.h"
 
 #include "proto/batch.h"
@@ -214,8 +215,8 @@ static bool create_topic(struct scaled_node *n)
     struct flotilla_client *client = NULL;
     const struct flotilla_topic_info *topic = NULL;
     local_bootstrap(&n->local, bootstrap, sizeof(bootstrap));
-    bool ok = client_profile_connect(&client, bootstrap, &(struct client_profile){0}, NULL, error,
-                                     sizeof(error)) == 0 &&
+    bool ok = cli_connect_profile(&client, bootstrap, &(struct client_profile){0}, NULL, error,
+                                  sizeof(error)) == 0 &&
               flotilla_topic_create(
                   client,
                   &FLOTILLA_TOPIC(.name = TOPIC, .partitions = n->cores * PARTITIONS_PER_CORE, .replicas = 1),

@@ -1,5 +1,6 @@
 /* The consumer workload's producer, membership changes and bookkeeping. */
 #include "tests/cluster/support/consumer_workload.h"
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/util/operation.h"
 
 #include "client/cli/base/cli.h"
@@ -109,7 +110,7 @@ static void *producer_main(void *argument)
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
-    if (client_profile_connect(&client, c->bootstrap, c->profile, options, c->error, sizeof(c->error)) == 0 &&
+    if (cli_connect_profile(&client, c->bootstrap, c->profile, options, c->error, sizeof(c->error)) == 0 &&
         flotilla_producer_create(&producer, client, options, on_delivery, c, c->error, sizeof(c->error)) ==
             0) {
         produce_steadily(c, producer);
@@ -126,7 +127,7 @@ bool consumer_workload_start(struct consumer_workload *c)
     for (uint32_t i = 0; i < c->partitions; i++) {
         c->partition[i].reader = c->partition[i].watched_reader = CONSUMER_WORKLOAD_NO_MEMBER;
     }
-    if (client_profile_connect(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
+    if (cli_connect_profile(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
     }
     for (uint32_t i = 0; i < c->partitions; i++) {

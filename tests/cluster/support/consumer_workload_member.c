@@ -2,6 +2,7 @@
 #include "tests/cluster/support/consumer_workload_member.h"
 
 #include "client/cli/base/cli.h"
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/local/local.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -105,8 +106,8 @@ static void *thread_main(void *argument)
     for (const char *const *o = m->workload->options; o != NULL && *o != NULL; o += 2) {
         flotilla_options_set(options, o[0], o[1], m->error, sizeof(m->error));
     }
-    if (client_profile_connect(&client, m->workload->bootstrap, m->workload->profile, options, m->error,
-                               sizeof(m->error)) == 0) {
+    if (cli_connect_profile(&client, m->workload->bootstrap, m->workload->profile, options, m->error,
+                            sizeof(m->error)) == 0) {
         consume(m, client, options);
     }
     flotilla_client_destroy(client);

@@ -1,6 +1,7 @@
 /* Starts, controls and verifies the scenarios of harness.h. */
 #include "tests/cluster/support/harness.h"
 
+#include "client/cli/base/connect_profile.h"
 #include "client/cli/demo/source.h"
 #include "tests/cluster/support/scrape.h"
 #include "tests/cluster/support/users.h"
@@ -124,7 +125,7 @@ static void start_nodes(struct scenario *s, unsigned count, const struct scenari
         fail_msg("%s", s->cluster.error);
     }
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
-    assert_int_equal(client_profile_connect(&s->client, s->bootstrap, &s->admin, NULL, NULL, 0), 0);
+    assert_int_equal(cli_connect_profile(&s->client, s->bootstrap, &s->admin, NULL, NULL, 0), 0);
 }
 
 static void create_topic(struct scenario *s, const struct scenario_options *o)

@@ -1,5 +1,6 @@
 /* Derives the table of balances from the ledger, in transactions that include the consumer's offsets. An
  * entry that is processed twice or not at all makes the final table wrong. */
+#include "client/cli/base/connect_profile.h"
 #include "tests/torture/bank/clients.h"
 
 #include "flotilla_transactions.h"
@@ -39,8 +40,8 @@ static int open_clients(struct bookkeeper *b, struct flotilla_options *options)
         status = flotilla_options_set(options, settings[i][0], settings[i][1], b->error, sizeof(b->error));
     }
     if (status == 0) {
-        status = client_profile_connect(&b->client, w->scenario->bootstrap, &w->user, options, b->error,
-                                        sizeof(b->error));
+        status = cli_connect_profile(&b->client, w->scenario->bootstrap, &w->user, options, b->error,
+                                     sizeof(b->error));
     }
     if (status == 0) {
         status = flotilla_producer_create(&b->producer, b->client, options, NULL, NULL, b->error,

@@ -86,12 +86,12 @@ static void test_format_leaves_binary_value_unchanged(void **state)
 static void test_format_rejects_unknown_token(void **state)
 {
     (void)state;
-    char reason[128];
-    assert_null(format_check("%s %k %o %p %t %T %h %S %K %% \\n plain", reason, sizeof(reason)));
-    assert_non_null(format_check("%q", reason, sizeof(reason)));
-    assert_non_null(strstr(reason, "%q"));
-    assert_non_null(format_check("ends in %", reason, sizeof(reason)));
-    assert_null(format_check("", reason, sizeof(reason)));
+    struct error error;
+    assert_int_equal(format_check("%s %k %o %p %t %T %h %S %K %% \\n plain", &error), 0);
+    assert_int_equal(format_check("%q", &error), ERR_INVALID_ARGUMENT);
+    assert_non_null(strstr(error.message, "%q"));
+    assert_int_equal(format_check("ends in %", &error), ERR_INVALID_ARGUMENT);
+    assert_int_equal(format_check("", &error), 0);
 }
 
 static json_t *as_json(const struct flotilla_record *r)

@@ -1,4 +1,5 @@
 /* Consumer group benchmarks with many members, many groups or many commits. */
+#include "client/cli/base/connect_profile.h"
 #include "proto/util/memory.h"
 #include "tests/bench/cluster/groups/groups.h"
 
@@ -23,8 +24,8 @@ static bool crowd_open(struct crowd *c, struct bench_cluster *b)
     memset(c, 0, sizeof(*c));
     c->b = b;
     for (int i = 0; i < CLIENTS; i++) {
-        if (client_profile_connect(&c->clients[i], cli_bootstrap(&b->target), &b->target.profile, NULL,
-                                   c->error, sizeof(c->error)) != 0) {
+        if (cli_connect_profile(&c->clients[i], cli_bootstrap(&b->target), &b->target.profile, NULL, c->error,
+                                sizeof(c->error)) != 0) {
             return false;
         }
     }
