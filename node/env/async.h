@@ -27,7 +27,8 @@
  * timeout_ms  Set by the caller if the request's declaration defines it. Otherwise it must be 0.
  * error       A result: the status with its details. In the callback it is never NULL, and its code equals
  *             `status`. After a success its message is "" or a warning. It is freed when the callback
- * returns, so copy what you need later. status      A result: 0 or an error of proto/error.h. */
+ *             returns, so copy what you need later.
+ * status      A result: 0 or an error of proto/error.h. */
 #define ASYNC_PUBLIC_FIELDS                                                                                  \
     void *data;                                                                                              \
     uint64_t timeout_ms;                                                                                     \

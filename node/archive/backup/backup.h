@@ -69,7 +69,7 @@ void backup_destroy(struct backup *b);
 /* Ends ROLE_WAITING on all running nodes. They still stop if they find a promotion later. */
 void backup_accept_writes(struct backup *b);
 /* Returns true, and the cause, in ROLE_WAITING and ROLE_UNASSIGNED. */
-bool backup_explain_role(const struct backup *b, char *message, size_t message_size);
+bool backup_explain_role(const struct backup *b, char *text, size_t size);
 
 /* Records the command, under the rules of the operations in cluster.h. backup_is_expected must hold. Fails
  * with ERR_CONFLICT and a message if the state of the archive forbids the command. */

@@ -448,20 +448,19 @@ static void review(struct env_timer *timer)
 
 /* ---- status and life cycle ---- */
 
-bool backup_explain_role(const struct backup *b, char *message, size_t message_size)
+bool backup_explain_role(const struct backup *b, char *text, size_t size)
 {
     const struct clearance *c = b->clearance;
     enum cluster_role role = cluster_role(b->options.cluster);
     if (role == ROLE_WAITING && awaits_skip(c))
-        snprintf(message, message_size,
+        snprintf(text, size,
                  "the archive seems to have records that the disks lack, and the controller has not recorded "
                  "that loss; to keep them, restore the backup into a new cluster");
     else if (role == ROLE_WAITING)
-        snprintf(message, message_size,
-                 "a standby may have been promoted, and the archive cannot be read: %s",
+        snprintf(text, size, "a standby may have been promoted, and the archive cannot be read: %s",
                  c->failure.code != 0 ? c->failure.message : "the bucket does not respond");
     else if (role == ROLE_UNASSIGNED)
-        snprintf(message, message_size, "this cluster is empty, and %s",
+        snprintf(text, size, "this cluster is empty, and %s",
                  clearance_is_reserved(c) ? "the setting start-as reserves it"
                                           : "its archive belongs to another cluster");
     return role == ROLE_WAITING || role == ROLE_UNASSIGNED;

@@ -7,10 +7,10 @@
  *
  * If CHECKING finds that something else must happen first, the round does only that:
  *
- *     CHECKING -> RECORDING -> PAUSED                           the metadata is out of date
- *     CHECKING -> CHANGING_CLAIM -> [RECORDING] -> PAUSED       a conflict with another cluster begins or
- * ends CHECKING -> COUNTING -> [RECORDING] -> PAUSED             the cluster has been rolled back CHECKING ->
- * [WRITING_SECTIONS] -> ANNOUNCING -> ...       a cut without new entries is due
+ *     CHECKING -> RECORDING -> PAUSED                       the metadata is out of date
+ *     CHECKING -> CHANGING_CLAIM -> [RECORDING] -> PAUSED   a conflict with another cluster begins or ends
+ *     CHECKING -> COUNTING -> [RECORDING] -> PAUSED         the cluster has been rolled back
+ *     CHECKING -> [WRITING_SECTIONS] -> ANNOUNCING -> ...   a cut without new entries is due
  *
  * A failure leads to PAUSED, and so does a round without news. Each state waits for one kind of operation,
  * whose callback leaves it. coordinator.c has the table of all transitions, and the invariants. */

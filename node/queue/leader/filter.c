@@ -4,7 +4,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/selector/selector.h"
-#include "proto/error_buffer.h"
+#include "proto/error.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
