@@ -268,12 +268,13 @@ static int16_t unexplained_error(const struct kafka_type *type, const struct kaf
     return 0;
 }
 
-/* Appends a string such as "not coordinator". */
+/* Appends a string such as "Not coordinator". */
 static void encode_error_name(struct encoder *e, int16_t code)
 {
     const char *name = kafka_error_name(code);
     encode_length(e, (int32_t)strlen(name), sizeof(int16_t), false);
-    for (; *name != '\0'; name++)
+    bytes_put_u8(e->out, (uint8_t)*name);
+    for (name++; *name != '\0'; name++)
         bytes_put_u8(e->out, *name == '_' ? ' ' : (uint8_t)tolower(*name));
 }
 

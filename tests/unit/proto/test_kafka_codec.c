@@ -202,8 +202,8 @@ static void test_response_gets_a_message_only_for_an_error_without_one(void **st
     static const struct {
         int16_t code;
         const char *given, *sent;
-    } cases[] = {{KAFKA_ERR_NOT_COORDINATOR, NULL, "not coordinator"},
-                 {KAFKA_ERR_NOT_COORDINATOR, "", "not coordinator"},
+    } cases[] = {{KAFKA_ERR_NOT_COORDINATOR, NULL, "Not coordinator"},
+                 {KAFKA_ERR_NOT_COORDINATOR, "", "Not coordinator"},
                  {KAFKA_ERR_NOT_COORDINATOR, "ask node 2", "ask node 2"},
                  {KAFKA_ERR_NONE, NULL, NULL}};
 
