@@ -84,14 +84,16 @@ static int encode_message(struct api_call *call, struct encoded_message *m, stru
 static void on_published(void *data, const struct publish_result *result)
 {
     struct api_call *call = data;
-    char detail[512];
+    struct error error; /* A copy, because the result ends with the publisher. */
     int status = result->status;
-    snprintf(detail, sizeof(detail), "%s", result->message);
+    if (status != 0)
+        error_set(&error, status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status, "%s", result->message);
+
     publisher_destroy(call->state); /* It must end before the session. */
     if (status == 0 || status == ERR_NO_ROUTE)
         api_respond(call, json_pack("{sb}", "routed", status == 0));
     else
-        api_fail(call, status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status, detail);
+        api_fail(call, error.code, error.message);
 }
 
 static void on_writable(void *data)
