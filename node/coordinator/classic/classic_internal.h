@@ -200,7 +200,7 @@ bool classic_restart_keeps_assignment(const struct classic_group *g, const struc
 /* Starts a rebalance after a membership change, or continues the current one. */
 void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms);
 /* Discards the assignment that a COMPLETING group is waiting for, and fails the SyncGroup requests. */
-void classic_abandon_assignment(struct classic_group *g);
+void classic_discard_assignment(struct classic_group *g);
 /* Completes the join phase if all members have joined and the initial delay has ended. */
 void classic_try_complete(struct classic_group *g, uint64_t now_ms);
 /* Ends the join phase and removes the dynamic members that have not joined. */

@@ -73,7 +73,7 @@ static void add_new(const struct joining *j)
 static void rejoin_changed(const struct joining *j, struct classic_member *m, const char *reason)
 {
     if (classic_member_is_syncing(m))
-        classic_abandon_assignment(j->group);
+        classic_discard_assignment(j->group);
 
     classic_member_describe(m, j->join);
     delay_join(j, m);

@@ -97,7 +97,7 @@ static void drop_assignments(struct classic_group *g)
         classic_member_assign(LIST_ITEM(node, struct classic_member, node), (struct classic_bytes){0});
 }
 
-void classic_abandon_assignment(struct classic_group *g)
+void classic_discard_assignment(struct classic_group *g)
 {
     drop_assignments(g);
     classic_respond_syncs(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
@@ -117,7 +117,7 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
 
     bool first = g->state == CLASSIC_EMPTY;
     if (g->state == CLASSIC_COMPLETING)
-        classic_abandon_assignment(g);
+        classic_discard_assignment(g);
 
     g->state = CLASSIC_PREPARING;
     g->persisting = false;
