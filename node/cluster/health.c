@@ -90,8 +90,9 @@ static void check_links(const struct cluster *c, struct problem_list *list)
     if (count > NAMED_MAX)
         snprintf(text + size, sizeof text - size, ", and so on");
     if (count > 0)
-        problem_add(list, PROBLEM_LINK_RELAYED, "%u direct link%s failed: traffic from node %" PRIu32 " %s",
-                    count, count == 1 ? " has" : "s have", host_of_node(cluster_self(c)), text);
+        problem_add_count(list, PROBLEM_LINK_RELAYED,
+                          "%u direct link%s failed: traffic from node %" PRIu32 " %s", count,
+                          count == 1 ? " has" : "s have", host_of_node(cluster_self(c)), text);
 }
 
 /* Returns true if a move is adding or removing this node's replica, which is then in no in-sync set. */
@@ -116,8 +117,8 @@ static void check_in_sync(const struct cluster *c, struct problem_list *list)
                  !is_in_transit(c, r->raft_group_id);
     }
     if (count > 0) {
-        problem_add(list, PROBLEM_OUT_OF_SYNC, "%u replica%s not in sync", count,
-                    count == 1 ? " is" : "s are");
+        problem_add_count(list, PROBLEM_OUT_OF_SYNC, "%u replica%s not in sync", count,
+                          count == 1 ? " is" : "s are");
     }
 }
 

@@ -115,9 +115,9 @@ static bool check_contradictions(const struct cluster *c, struct problem_list *l
         problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
                     "the metadata replica is stopped: a leader contradicts its committed entries" FORK_HINT);
     } else if (contradicted > 0) {
-        problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
-                    "%u replicas are stopped: a leader contradicts their committed records" FORK_HINT,
-                    contradicted);
+        problem_add_count(list, PROBLEM_REPLICA_CONTRADICTED,
+                          "%u replicas are stopped: a leader contradicts their committed records" FORK_HINT,
+                          contradicted);
     }
     return contradicted > 0;
 }
@@ -154,9 +154,10 @@ static void check_doubts(const struct cluster *c, struct problem_list *list)
     }
 
     if (d.count > 0) {
-        problem_add(list, PROBLEM_DOUBTFUL_WRITE,
-                    "%u replica%s for node %" PRIu32 ", which may have the last write before the crash: %s",
-                    d.count, d.count == 1 ? " waits" : "s wait", host_of_node(d.awaited), d.names);
+        problem_add_count(list, PROBLEM_DOUBTFUL_WRITE,
+                          "%u replica%s for node %" PRIu32
+                          ", which may have the last write before the crash: %s",
+                          d.count, d.count == 1 ? " waits" : "s wait", host_of_node(d.awaited), d.names);
     }
 }
 
@@ -206,9 +207,10 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
         const char *reason = "";
         const struct raft_group *group = running_group(c, first);
         int error = group != NULL ? raft_group_failure(group, &reason) : first->failure;
-        problem_add(list, kind_of_failure(error), "%u of %u replicas failed%s; %s: %s", failed, total,
-                    error == ERR_IO ? " after a disk error" : "", replica_name(c, first->raft_group_id, name),
-                    reason[0] != '\0' ? reason : error_text(error != 0 ? error : ERR_UNKNOWN));
+        problem_add_count(list, kind_of_failure(error), "%u of %u replicas failed%s; %s: %s", failed, total,
+                          error == ERR_IO ? " after a disk error" : "",
+                          replica_name(c, first->raft_group_id, name),
+                          reason[0] != '\0' ? reason : error_text(error != 0 ? error : ERR_UNKNOWN));
     }
 }
 
@@ -241,16 +243,19 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
         count(c, r, &tally);
     }
     if (tally.not_running > 0) {
-        problem_add(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running, tally.total);
+        problem_add_count(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running,
+                          tally.total);
     }
     const struct raft_group_backlog *b = &tally.backlog;
     if (tally.behind > 0 && b->missing > 0) {
-        problem_add(list, PROBLEM_CATCHING_UP,
-                    "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64 " batches remaining",
-                    tally.behind, tally.total, 100 * b->stored / (b->stored + b->missing), b->missing);
+        problem_add_count(list, PROBLEM_CATCHING_UP,
+                          "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64
+                          " batches remaining",
+                          tally.behind, tally.total, 100 * b->stored / (b->stored + b->missing), b->missing);
     } else if (tally.behind > 0) {
-        problem_add(list, PROBLEM_CATCHING_UP, "%u of %u replicas are catching up: waiting for their leaders",
-                    tally.behind, tally.total);
+        problem_add_count(list, PROBLEM_CATCHING_UP,
+                          "%u of %u replicas are catching up: waiting for their leaders", tally.behind,
+                          tally.total);
     }
 }
 

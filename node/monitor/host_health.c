@@ -1,6 +1,6 @@
 /* Combines the problems and the status of a host's cores; see host_health.h. */
-#include "node/config/config.h"
 #include "node/monitor/host_health.h"
+#include "node/config/config.h"
 #include "node/monitor/monitor.h"
 #include "node/rpc/rpc.h"
 #include "node/service/siblings.h"
@@ -47,6 +47,7 @@ static void pack_problems(struct problem_list *list, struct packed_problems *p)
         flotilla__monitor__condition__init(&p->items[i]);
         p->items[i].code = (char *)(uintptr_t)list->items[i].code;
         p->items[i].message = list->items[i].message;
+        p->items[i].is_count = list->items[i].is_count;
     }
 }
 
@@ -107,12 +108,13 @@ static void add_absence(const struct service *s, const struct sibling_result *re
         problem_add(list, PROBLEM_CORE_UNRESPONSIVE, "core %u does not respond", core);
 }
 
-/* Returns the core's message for the problem, or NULL. `response` may be NULL. */
-static const char *message_of(const Flotilla__Monitor__SiblingResponse *response, const char *code)
+/* Returns the core's problem with this code, or NULL. `response` may be NULL. */
+static const Flotilla__Monitor__Condition *find_problem(const Flotilla__Monitor__SiblingResponse *response,
+                                                        const char *code)
 {
     for (size_t i = 0; response != NULL && i < response->n_problems; i++)
         if (strcmp(response->problems[i]->code, code) == 0)
-            return response->problems[i]->message;
+            return response->problems[i];
     return NULL;
 }
 
@@ -121,28 +123,29 @@ static const char *message_of(const Flotilla__Monitor__SiblingResponse *response
 static void add_problem(const Flotilla__Monitor__SiblingResponse *const *responses, enum problem_kind kind,
                         const char *code, struct problem_list *list)
 {
-    const char *first = NULL;
+    const Flotilla__Monitor__Condition *first = NULL;
     unsigned first_core = 0, affected = 0, identical = 0, responding = 0;
     for (unsigned core = 0; core < HOST_CORES_MAX; core++) {
-        const char *message = message_of(responses[core], code);
+        const Flotilla__Monitor__Condition *problem = find_problem(responses[core], code);
         responding += responses[core] != NULL;
-        if (message == NULL)
+        if (problem == NULL)
             continue;
         if (affected++ == 0) {
-            first = message;
+            first = problem;
             first_core = core;
         }
-        identical += strcmp(message, first) == 0;
+        identical += strcmp(problem->message, first->message) == 0;
     }
     if (first == NULL)
         return;
-    /* A message that starts with a number counts the replicas of one core, even if all have as many. */
-    if (responding == 1 || (identical == responding && (first[0] < '0' || first[0] > '9')))
-        problem_add(list, kind, "%s", first);
+
+    /* A count describes one core, even if all cores have the same number. */
+    if (responding == 1 || (identical == responding && !first->is_count))
+        problem_add(list, kind, "%s", first->message);
     else if (affected == 1)
-        problem_add(list, kind, "core %u: %s", first_core, first);
+        problem_add(list, kind, "core %u: %s", first_core, first->message);
     else
-        problem_add(list, kind, "core %u: %s; likewise on %u more", first_core, first, affected - 1);
+        problem_add(list, kind, "core %u: %s; likewise on %u more", first_core, first->message, affected - 1);
 }
 
 static void merge_problems(const struct host_health *h, struct problem_list *list)

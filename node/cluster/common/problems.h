@@ -132,6 +132,7 @@ struct problem {
     enum problem_severity severity;
     const char *code;   /* Points to a string constant. */
     const char *advice; /* Points to a string constant. */
+    bool is_count;      /* The message counts the replicas or links of this core only. */
     char message[400];
 };
 
@@ -144,5 +145,8 @@ struct problem_list {
 /* Adds a problem to the list, unless the list already has one of this kind. */
 __attribute__((format(printf, 3, 4))) void problem_add(struct problem_list *list, enum problem_kind kind,
                                                        const char *format, ...);
+/* Works like problem_add, for a message that counts the replicas or links of this core. */
+__attribute__((format(printf, 3, 4))) void problem_add_count(struct problem_list *list,
+                                                             enum problem_kind kind, const char *format, ...);
 
 #endif
