@@ -74,7 +74,7 @@ void admission_receive(struct raft_group *g, struct message *message)
     uint32_t from = message->peer;
     uint64_t term = message->term;
     const char *reason = message_check(message);
-    bool jumps = !reason && g->running && term_jumps(g, message);
+    bool jumps = !reason && raft_group_is_running(g) && term_jumps(g, message);
     if (!reason && !jumps) {
         disarm_outsider(g, message);
         doubt_inherit_skip(g, message);

@@ -105,7 +105,7 @@ static void await_permit(struct raft_group *g)
     g->election.state = ELECTION_WAITING;
     if (is_urgent(g))
         list_push_front(&all->waiting, &g->election.node);
-    else if (g->running && g->quiescence.index == libraft_last_index(g->libraft))
+    else if (raft_group_is_running(g) && g->quiescence.index == libraft_last_index(g->libraft))
         list_push(&all->waiting_idle, &g->election.node);
     else
         list_push(&all->waiting, &g->election.node);
@@ -221,7 +221,7 @@ static bool is_still_lost(const struct raft_group *g)
 /* An early election skips the pre-vote, so without a majority it would only raise the term. */
 static void start_early_election(struct raft_group *g)
 {
-    if (!g->running || repair_is_pending(g) || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
+    if (!raft_group_is_running(g) || repair_is_pending(g) || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
         !is_still_lost(g) || has_voted_for_live_candidate(g))
         return;
     uint32_t leader = libraft_leader(g->libraft);
@@ -293,7 +293,7 @@ static void on_schedule(struct env_timer *timer)
 
 static bool was_led_by(const struct raft_group *g, uint32_t node_id)
 {
-    if (!g->running || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
+    if (!raft_group_is_running(g) || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
         !raft_group_has_voter(g, g->consensus->options.node_id))
         return false;
     uint32_t leader = libraft_leader(g->libraft);
@@ -440,7 +440,8 @@ void election_advance(struct raft_group *g)
 {
     struct election *e = &g->election;
     uint64_t term = libraft_term(g->libraft);
-    if (e->state == ELECTION_RUNNING && (!g->running || libraft_state(g->libraft) != LIBRAFT_CANDIDATE))
+    if (e->state == ELECTION_RUNNING &&
+        (!raft_group_is_running(g) || libraft_state(g->libraft) != LIBRAFT_CANDIDATE))
         set_idle(g);
     if (raft_group_leader(g) != 0) {
         e->failed_terms = 0;

@@ -7,7 +7,7 @@ enum { SUBSCRIPTION_MS = 4 * RAFT_GROUP_READER_INTERVAL_MS };
 
 bool raft_group_is_readable_follower(const struct raft_group *g)
 {
-    if (!g->running || g->life.failed_status != 0 || raft_group_catching_up(g) ||
+    if (!raft_group_is_running(g) || raft_group_has_failed(g) || raft_group_catching_up(g) ||
         g->consensus->disk_is_slow || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
         raft_group_leader(g) == 0)
         return false;

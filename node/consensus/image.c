@@ -36,17 +36,12 @@ void consensus_set_gate(struct consensus *c, int (*gate)(void *data, uint64_t ra
     c->gate_data = data;
 }
 
-static bool is_running(const struct raft_group *g)
-{
-    return g->running && g->life.failed_status == 0 && !g->life.opening && !g->life.closing;
-}
-
 void consensus_each_running_group(struct consensus *c, void (*each)(void *data, struct raft_group *g),
                                   void *data)
 {
     LIST_FOR_EACH (node, &c->groups) {
         struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
-        if (is_running(g))
+        if (raft_group_is_usable(g))
             each(data, g);
     }
 }
@@ -56,7 +51,7 @@ void consensus_each_intact_group(struct consensus *c, void (*each)(void *data, s
 {
     LIST_FOR_EACH (node, &c->groups) {
         struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
-        if (is_running(g) && !g->repair.is_corrupt && raft_group_joined(g))
+        if (raft_group_is_usable(g) && !raft_group_is_damaged(g) && raft_group_joined(g))
             each(data, g);
     }
 }
@@ -64,7 +59,7 @@ void consensus_each_intact_group(struct consensus *c, void (*each)(void *data, s
 struct raft_group *consensus_running_group(const struct consensus *c, uint64_t raft_group_id)
 {
     struct raft_group *g = consensus_group(c, raft_group_id);
-    return g != NULL && is_running(g) ? g : NULL;
+    return g != NULL && raft_group_is_usable(g) ? g : NULL;
 }
 
 bool raft_group_has_held_proposals(const struct raft_group *g)

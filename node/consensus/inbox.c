@@ -140,7 +140,7 @@ static bool accepts_sender(const struct raft_group *g, const struct message *mes
 
 void raft_inbox_receive(struct raft_group *g, struct message *message)
 {
-    if (!g->running || !accepts_sender(g, message) || takeover_rejects(g, message) ||
+    if (!raft_group_is_running(g) || !accepts_sender(g, message) || takeover_rejects(g, message) ||
         uninitialized_rejects(g, message) || repair_rejects(g, message)) {
         message_clear(message);
         return;

@@ -67,7 +67,7 @@ static bool advance_skip(struct raft_group *g)
         libraft_is_transferring(g->libraft))
         return false;
     if (g->leader.term < leader_term_floor(g)) {
-        g->reload.from_index = UINT64_MAX; /* Loading raises the term. */
+        g->reload.from_index = RELOAD_KEEPS_ENTRIES; /* Loading raises the term. */
     } else if (needs_skip(g)) {
         ticks_expedite(&g->consensus->ticks, g);
         libraft_append(g->libraft, 1, make_skip);
@@ -84,7 +84,7 @@ void raft_group_check_next_offset(struct raft_group *g)
     if (!g->leader.is_ready || g->reload.from_index != 0 || !is_below_a_floor(g))
         return;
     quiescence_wake(g);
-    g->reload.from_index = UINT64_MAX;
+    g->reload.from_index = RELOAD_KEEPS_ENTRIES;
     raft_group_advance(g);
 }
 

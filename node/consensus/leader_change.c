@@ -77,7 +77,7 @@ static bool may_lead_change(const struct raft_group *g)
 {
     bool is_ready = raft_group_is_ready_leader(g) || (is_sabotaged(g, SABOTAGE_CHANGE_BEFORE_READY) &&
                                                       raft_group_leads(g) && g->leader.term != 0);
-    return is_ready && !g->life.closing && g->transfer.state == TRANSFER_NONE &&
+    return is_ready && !raft_group_is_closing(g) && g->transfer.state == TRANSFER_NONE &&
            !libraft_is_transferring(g->libraft);
 }
 

@@ -88,9 +88,9 @@ static void on_iteration_end(struct env_task *task)
 
 static int check_writable_leader(const struct raft_group *g)
 {
-    if (g->life.failed_status != 0)
+    if (raft_group_has_failed(g))
         return ERR_REPLICA_FAILED;
-    if (g->life.closing || !may_accept(g) || g->transfer.state != TRANSFER_NONE ||
+    if (raft_group_is_closing(g) || !may_accept(g) || g->transfer.state != TRANSFER_NONE ||
         g->leader.term != libraft_term(g->libraft))
         return ERR_NOT_LEADER;
     int rv = g->consensus->gate != NULL ? g->consensus->gate(g->consensus->gate_data, g->id) : 0;
@@ -251,7 +251,7 @@ static void settle_committed(struct raft_group *g)
 
 void proposals_resume(struct raft_group *g)
 {
-    if (g->running && g->proposals.batched_count > 0 && may_append(g) &&
+    if (raft_group_is_running(g) && g->proposals.batched_count > 0 && may_append(g) &&
         !append_ticket_is_waiting(&g->proposals.ticket))
         env_defer(raft_group_env(g), &g->proposals.append_task, on_iteration_end);
 }
@@ -263,7 +263,7 @@ void proposals_on_due(struct append_ticket *ticket)
 
 void proposals_settle(struct raft_group *g)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return;
     if (g->leader.term != 0) {
         settle_stored(g);
@@ -275,7 +275,7 @@ void proposals_settle(struct raft_group *g)
 void proposals_fail(struct raft_group *g)
 {
     /* Entries that were applied before leadership was lost are committed. */
-    if (g->running) {
+    if (raft_group_is_running(g)) {
         settle_stored(g);
         settle_committed(g);
     }

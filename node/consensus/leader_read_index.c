@@ -96,7 +96,7 @@ static void on_iteration_end(struct env_task *task)
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status))
 {
-    if (!raft_group_is_ready_leader(g) || raft_inbox_is_holding(&g->inbox) || g->life.closing)
+    if (!raft_group_is_ready_leader(g) || raft_inbox_is_holding(&g->inbox) || raft_group_is_closing(g))
         return ERR_NOT_LEADER;
     req->cb = cb;
     req->private_ = g;

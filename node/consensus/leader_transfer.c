@@ -120,7 +120,7 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
                         void *data)
 {
     if (!raft_group_is_ready_leader(g) || g->transfer.state != TRANSFER_NONE ||
-        libraft_is_transferring(g->libraft) || g->change.state != CHANGE_NONE || g->life.closing)
+        libraft_is_transferring(g->libraft) || g->change.state != CHANGE_NONE || raft_group_is_closing(g))
         return ERR_NOT_LEADER;
     if (node_id == g->consensus->options.node_id || (node_id != 0 && !raft_group_has_voter(g, node_id)))
         return ERR_INVALID_ARGUMENT;

@@ -145,7 +145,7 @@ static bool is_settled(const struct libraft *lr)
     const uint64_t last_index = libraft_last_index(lr);
     return lr->raft.last_applied == last_index && lr->stored_index == last_index &&
            log_last_index(lr->group->log) == last_index && last_index > max_u64(lr->raft.log.offset, 1) &&
-           !libraft_is_writing(lr) && !libraft_is_storing_snapshot(lr) && !lr->group->repair.is_corrupt;
+           !libraft_is_writing(lr) && !libraft_is_storing_snapshot(lr) && !raft_group_is_damaged(lr->group);
 }
 
 /* Frees the entries of an idle Raft group without appending one, which would wake the group. Returns the
@@ -191,7 +191,7 @@ static void sweep(struct consensus *c)
     LIST_FOR_EACH (node, &c->groups) {
         const struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
         struct libraft *lr = g->libraft;
-        if (!g->running || g->life.failed_status != 0 || !is_worth_sweeping(lr))
+        if (!raft_group_is_running(g) || raft_group_has_failed(g) || !is_worth_sweeping(lr))
             continue;
         c->needs_sweep = true;
         lr->idle_sweeps = lr->swept_index == lr->raft.last_applied ? lr->idle_sweeps + 1 : 0;

@@ -110,7 +110,7 @@ static void mark_corrupt(struct libraft *lr, const char *why)
         "group=%s cause=\"%s\"", lr->group->name, why);
     corruption_note(raft_group_env(lr->group), CORRUPTION_FOUND, "a log, which lacks entries",
                     lr->group->name);
-    lr->group->repair.is_corrupt = true;
+    replica_states_note_damage(&lr->group->states, INTEGRITY_CORRUPT);
     journal_put_corrupt(lr->consensus->options.journal, lr->group->id, true);
 }
 
@@ -194,15 +194,15 @@ static void plan_load(struct libraft *lr, struct load_plan *plan)
     lr->restored_index = 0;
     if (nothing || (!plan->snapshot && (empty || first != 1)) ||
         (plan->snapshot && ((empty && last < plan->snapshot->index) || first > plan->snapshot->index + 1))) {
-        bool is_new =
-            lr->group->uninitialized.is_late_voter && !nothing && log_last_index(lr->group->log) == 0;
-        if (!lr->group->repair.is_corrupt && !is_new)
+        bool is_new = sm_is(&lr->group->states.joining, JOINING_LATE_VOTER) && !nothing &&
+                      log_last_index(lr->group->log) == 0;
+        if (!raft_group_is_damaged(lr->group) && !is_new)
             mark_corrupt(lr, "entries between the snapshot and the log are missing");
         plan_empty(lr, plan);
         return;
     }
     if (plan->snapshot && last < plan->snapshot->index) {
-        if (!lr->group->repair.is_corrupt)
+        if (!raft_group_is_damaged(lr->group))
             mark_corrupt(lr, "the log ends before the snapshot");
         plan_before_snapshot(lr, plan);
     }

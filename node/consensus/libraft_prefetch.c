@@ -47,7 +47,7 @@ static void prefetch_unapplied_batch(const struct libraft *lr)
 
 static bool is_running(const struct raft_group *g)
 {
-    return g != NULL && g->running;
+    return g != NULL && raft_group_is_running(g);
 }
 
 void prefetch_groups(struct raft_group *const groups[], size_t count)

@@ -87,7 +87,7 @@ bool quorum_follower_runs_ahead(const struct libraft *lr)
     const struct raft_group *g = lr->group;
     return g->leader.pushes_commits && (lr->consensus->disk_is_slow || raft_group_disk_is_full(g)) &&
            lr->raft.state == RAFT_FOLLOWER && !raft_group_catching_up(g) && raft_group_joined(g) &&
-           !g->uninitialized.is_wiped && lr->unstored_bytes <= FOLLOWER_AHEAD_MAX_BYTES;
+           !raft_group_is_wiped(g) && lr->unstored_bytes <= FOLLOWER_AHEAD_MAX_BYTES;
 }
 
 bool quorum_completes_early(const struct libraft *lr, const struct append_op *op)

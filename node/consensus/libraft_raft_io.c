@@ -229,7 +229,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
     lr->next_index += n;
     lr->inflight++;
     guard_match_accept(lr);
-    if (lr->group->life.failed_status == 0)
+    if (!raft_group_has_failed(lr->group))
         append_to_log(lr, op, entries, n);
     if (should_sabotage(lr, SABOTAGE_COMPLETED_SYNCHRONOUSLY))
         complete_synchronously(lr, op);

@@ -44,7 +44,7 @@ static void rebuild(struct raft_group *g)
     struct members *m = &g->members;
     struct member_entry servers[RAFT_GROUP_MEMBERS_MAX];
     bool was_pair = members_is_pair(g);
-    unsigned count = g->running ? libraft_servers(g->libraft, servers) : 0;
+    unsigned count = raft_group_is_running(g) ? libraft_servers(g->libraft, servers) : 0;
     m->index = count > 0 ? libraft_configuration_index(g->libraft) : 0;
     list_members(m, servers, count > 0 ? count : assumed_servers(m, servers));
     followers_rebuild(&g->followers, m->ids, m->count, m->voter_count, g->consensus->options.node_id);

@@ -4,12 +4,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-void raft_group_stop(struct raft_group *g)
+void raft_group_stop(struct raft_group *g, enum replica_activity next)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return;
+
     quiescence_wake(g);
-    g->running = false; /* Cleared first, so that no callback below can re-enter libraft. */
+    sm_move(&g->states.activity, next); /* First, so that no callback below can re-enter libraft. */
+
     transfer_abort(g, ERR_CANCELED);
     change_stop(g);
     proposals_fail(g);
@@ -26,11 +28,11 @@ void raft_group_stop(struct raft_group *g)
 static void on_fail(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, life.fail_task);
-    if (g->life.failure_reported || g->life.closing)
+    if (raft_group_is_closing(g))
         return;
-    g->life.failure_reported = true;
+
     catchup_abort(g, "replica failed");
-    raft_group_stop(g);
+    raft_group_stop(g, ACTIVITY_STOPPED);
     if (g->callbacks->role_changed)
         g->callbacks->role_changed(g->data, RAFT_GROUP_FAILED, g->drive.reported.term, false);
     if (g->callbacks->failed)
@@ -47,7 +49,7 @@ void raft_group_set_failure(struct raft_group *g, int status, const char *messag
 
 void raft_group_fail(struct raft_group *g, int status, const char *message)
 {
-    if (g->life.failed_status != 0)
+    if (raft_group_has_failed(g))
         return;
     char quoted[300];
     raft_group_set_failure(g, status != 0 ? status : ERR_UNKNOWN, message);
@@ -106,29 +108,34 @@ static void on_close(struct env_task *task)
 
 void raft_group_close_now(struct raft_group *g)
 {
-    g->life.close_deferred = false;
+    ASSERT(sm_is(&g->states.lifecycle, LIFECYCLE_CLOSING));
+
     catchup_abort(g, "closing");
     patch_fetch_abort(g);
     contradiction_save_commit(g);
-    raft_group_stop(g);
+    raft_group_stop(g, ACTIVITY_STOPPED);
     raft_group_advance(g);
     env_task_stop(raft_group_env(g), &g->proposals.append_task);
     append_ticket_stop(&g->proposals.ticket);
     if (g->log)
-        log_close(g->log, g->life.close_clean && g->life.failed_status == 0, on_log_closed, g);
+        log_close(g->log, g->life.close_clean && !raft_group_has_failed(g), on_log_closed, g);
     else
         env_defer(raft_group_env(g), &g->life.close_task, on_close);
 }
 
 void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data)
 {
-    ASSERT(!g->life.closing);
-    g->life.closing = true;
+    ASSERT(!raft_group_is_closing(g));
     g->life.close_clean = clean;
     g->life.closed = closed;
     g->life.closed_data = data;
-    if (g->drive.is_active)
-        g->life.close_deferred = true;
-    else if (!g->life.opening)
-        raft_group_close_now(g); /* If the open is still running, finish_open closes it. */
+
+    if (raft_group_is_opening(g)) {
+        sm_move(&g->states.lifecycle, LIFECYCLE_OPEN_CANCELED);
+    } else if (g->drive.is_active) {
+        sm_move(&g->states.lifecycle, LIFECYCLE_CLOSE_DEFERRED);
+    } else {
+        sm_move(&g->states.lifecycle, LIFECYCLE_CLOSING);
+        raft_group_close_now(g);
+    }
 }

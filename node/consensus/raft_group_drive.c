@@ -13,7 +13,7 @@ static const char *role_name(enum raft_group_role role)
 /* Reports a new role, term or leader to the state machine and to the other nodes. */
 static void report_role(struct raft_group *g)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return;
     struct drive *d = &g->drive;
     enum raft_group_role role = raft_group_role(g);
@@ -62,7 +62,8 @@ static bool reload_when_idle(struct raft_group *g)
     g->reload.count++;
     LOG(g->consensus->options.logger, LOG_WARN, "reloading the replica", "group=%s from=%llu reloads=%u",
         g->name, (unsigned long long)from, g->reload.count);
-    raft_group_stop(g);
+
+    raft_group_stop(g, ACTIVITY_RELOADING);
     if (g->reload.discards_all)
         log_reset(g->log, 1, 0, 0);
     else if (from <= log_last_index(g->log))
@@ -80,7 +81,7 @@ static bool reload_when_idle(struct raft_group *g)
 static bool step(struct raft_group *g)
 {
     struct libraft *lr = g->libraft;
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return false;
     if (libraft_state(lr) == LIBRAFT_UNAVAILABLE) {
         const char *reason = libraft_error(lr);
@@ -102,7 +103,7 @@ void raft_group_advance(struct raft_group *g)
     g->drive.is_active = true;
     do {
         g->drive.needs_pass = false;
-        while (g->life.failed_status == 0 && step(g))
+        while (!raft_group_has_failed(g) && step(g))
             ;
         proposals_settle(g);
         transfer_advance(g);
@@ -113,12 +114,14 @@ void raft_group_advance(struct raft_group *g)
         election_advance(g);
         report_role(g);
         leader_push_commit(g);
-    } while (g->drive.needs_pass && g->life.failed_status == 0);
+    } while (g->drive.needs_pass && !raft_group_has_failed(g));
     g->drive.is_active = false;
-    if (!g->running || g->life.failed_status != 0)
+    if (!raft_group_is_running(g) || raft_group_has_failed(g))
         raft_inbox_clear(&g->inbox);
-    if (g->life.close_deferred)
+    if (sm_is(&g->states.lifecycle, LIFECYCLE_CLOSE_DEFERRED)) {
+        sm_move(&g->states.lifecycle, LIFECYCLE_CLOSING);
         raft_group_close_now(g);
+    }
 }
 
 /* ---- events ---- */
@@ -144,7 +147,7 @@ static bool may_campaign(struct raft_group *g)
 
 void raft_group_tick(struct raft_group *g)
 {
-    if (!g->running || survey_takes_over(g))
+    if (!raft_group_is_running(g) || survey_takes_over(g))
         return;
     survey_tick(g);
     doubt_tick(g);

@@ -1,14 +1,12 @@
 /* Opening, reloading, failing and closing a replica (raft_group_open.c, raft_group_close.c).
  *
- *   opening -> running -> closing -> freed
- *              running -> failed -> closing
- *
  * Invariants: a failure is final and is reported once, outside libraft. A close waits until the open has
  * finished and raft_group_advance has returned. */
 #ifndef CONSENSUS_RAFT_GROUP_LIFECYCLE_H
 #define CONSENSUS_RAFT_GROUP_LIFECYCLE_H
 
 #include "node/consensus/raft_group.h"
+#include "node/consensus/raft_group_states.h"
 
 struct lifecycle {
     /* Copies of the raft_group_options that are needed to open the log. */
@@ -19,23 +17,21 @@ struct lifecycle {
     bool bypasses_wal;
     uint64_t first_term;
 
-    bool opening;
     struct log_open_req open_req;
     struct log_append_req bootstrap_req;
     void (*opened)(void *data, struct raft_group *group, int status, const char *message);
 
-    bool closing;
-    bool close_deferred; /* True if the close waits for raft_group_advance to return. */
-    bool close_clean;
+    bool close_clean; /* The argument `clean` of raft_group_close. */
     struct env_task close_task;
     void (*closed)(void *data);
     void *closed_data;
 
     int failed_status; /* 0 unless the replica has failed. */
-    bool failure_reported;
     struct env_task fail_task;
     char *failed_message; /* NULL until the first failure. */
 };
+
+#define RELOAD_KEEPS_ENTRIES UINT64_MAX /* A `from_index` beyond the end of every log. */
 
 /* A request to close libraft, truncate the log and start libraft again. It is the only safe way to remove
  * entries that libraft would not remove itself. raft_group_advance carries it out once no write is pending.
@@ -48,11 +44,12 @@ struct reload {
 
 /* Starts libraft from the state on disk. Returns 0, or an error and its description in `message`. */
 int raft_group_start(struct raft_group *g, char *message, size_t message_size);
-/* Fails all pending requests and closes libraft. Has no effect unless it is running. */
-void raft_group_stop(struct raft_group *g);
+/* Enters the state `next`, fails all pending requests and closes libraft. Has no effect unless it is running.
+ */
+void raft_group_stop(struct raft_group *g, enum replica_activity next);
 /* Records the reason for a failure, without reporting it. */
 void raft_group_set_failure(struct raft_group *g, int status, const char *message);
-/* Carries out a close that was deferred. */
+/* Stops the replica and closes its log. The replica must be in LIFECYCLE_CLOSING. */
 void raft_group_close_now(struct raft_group *g);
 /* Frees a group whose log is not open. */
 void raft_group_free(struct raft_group *g);

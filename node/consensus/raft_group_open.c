@@ -18,7 +18,7 @@ static void raise_term_to_floor(struct raft_group *g)
     struct journal_group state;
     journal_get(journal, g->id, &state);
     if ((g->leader.must_skip || g->reload.count > 0) && state.term < leader_term_floor(g) &&
-        !g->repair.is_corrupt && log_last_index(g->log) > FIRST_INDEX)
+        !raft_group_is_damaged(g) && log_last_index(g->log) > FIRST_INDEX)
         raft_group_await_record(g, journal_put_hard_state(journal, g->id, leader_term_floor(g), 0));
 }
 
@@ -30,7 +30,7 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
     journal_get(g->consensus->options.journal, g->id, &state);
     if (libraft_loads_nothing(g->libraft) || state.snapshot.size == 0)
         g->callbacks->restore(g->data, NULL, 0, 0);
-    g->running = true;
+    sm_move(&g->states.activity, ACTIVITY_RUNNING);
     ticks_expedite(&g->consensus->ticks, g);
     int rv = libraft_start(g->libraft);
     g->reload.discards_all = false;
@@ -48,13 +48,12 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
                  reason, g->life.directory);
     else
         snprintf(message, message_size, "can't load the replica of %s: %s", g->name, reason);
-    raft_group_stop(g);
+    raft_group_stop(g, ACTIVITY_STOPPED);
     return rv;
 }
 
 static void finish_open(struct raft_group *g, int status, const char *message)
 {
-    g->life.opening = false;
     if (status == ERR_NO_SPACE)
         deleted_range_note_lack_of_space(g);
     if (status != 0) {
@@ -62,13 +61,15 @@ static void finish_open(struct raft_group *g, int status, const char *message)
         env_task_stop(raft_group_env(g), &g->life.fail_task);
         raft_group_set_failure(g, status, message);
     }
-    if (status != 0 || g->repair.is_corrupt || log_last_index(g->log) > FIRST_INDEX)
+    if (status != 0 || raft_group_is_damaged(g) || log_last_index(g->log) > FIRST_INDEX)
         set_aside_watch(g);
-    bool close_waits = g->life.closing;
+
+    const bool close_waits = sm_is(&g->states.lifecycle, LIFECYCLE_OPEN_CANCELED);
+    sm_move(&g->states.lifecycle, close_waits ? LIFECYCLE_CLOSING : LIFECYCLE_OPEN);
     g->life.opened(g->data, g, status, message);
     if (close_waits)
         raft_group_close_now(g);
-    else if (!g->life.closing)
+    else if (!raft_group_is_closing(g))
         raft_group_advance(g);
 }
 
@@ -89,12 +90,12 @@ static bool await_patch(struct raft_group *g, const struct log_recovery *recover
 static void start_replica(struct raft_group *g)
 {
     char message[256] = "";
-    if (g->life.closing) {
+    if (raft_group_is_closing(g)) {
         finish_open(g, ERR_CANCELED, "closed while opening");
         return;
     }
     int rv = raft_group_start(g, message, sizeof message);
-    if (rv == ERR_CORRUPT && g->life.failed_status == 0 && await_patch(g, NULL))
+    if (rv == ERR_CORRUPT && !raft_group_has_failed(g) && await_patch(g, NULL))
         return;
     if (rv == 0)
         election_campaign_if_preferred(g);
@@ -104,10 +105,10 @@ static void start_replica(struct raft_group *g)
 static void on_bootstrapped(struct log_append_req *req, int status)
 {
     struct raft_group *g = container_of(req, struct raft_group, life.bootstrap_req);
-    if (!g->life.opening)
+    if (!raft_group_is_opening(g))
         return;
     if (status != 0)
-        raft_group_stop(g);
+        raft_group_stop(g, ACTIVITY_STOPPED);
     finish_open(g, status, "can't write the replica's first entry");
 }
 
@@ -151,7 +152,7 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
     uint64_t term = log_last_term(g->log);
     if (g->repair.known_end_term > term)
         term = g->repair.known_end_term;
-    if ((g->repair.is_corrupt && g->repair.known_end_index == 0 && !doubt_exists(g)) ||
+    if ((raft_group_is_damaged(g) && g->repair.known_end_index == 0 && !doubt_exists(g)) ||
         term <= BOOTSTRAP_TERM || term <= state->term)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR,
@@ -159,7 +160,7 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
         "group=%s journal_term=%llu log_term=%llu", g->name, (unsigned long long)state->term,
         (unsigned long long)term);
     corruption_note(raft_group_env(g), CORRUPTION_FOUND, "the journal, which is older than a log", g->name);
-    g->repair.is_corrupt = true;
+    replica_states_note_damage(&g->states, INTEGRITY_CORRUPT);
     g->repair.known_end_index = 0;
     journal_put_corrupt(g->consensus->options.journal, g->id, true);
 }
@@ -168,8 +169,13 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
                           const struct journal_group *state)
 {
     char quoted[300];
-    g->repair.is_corrupt = state->corrupt || recovery->corrupt;
-    g->uninitialized.is_wiped = state->wiped;
+    if (state->wiped)
+        sm_move(&g->states.integrity, INTEGRITY_WIPED);
+    else if (state->corrupt || recovery->corrupt)
+        sm_move(&g->states.integrity, INTEGRITY_CORRUPT);
+    else
+        sm_move(&g->states.integrity, INTEGRITY_INTACT);
+
     g->repair.known_end_term = state->known_end_term;
     g->repair.known_end_index = state->corrupt ? state->known_end_index : 0;
     if (!recovery->corrupt)
@@ -184,7 +190,7 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
 /* Returns true if the replica has no entries, and is not known to have lost any. */
 static bool is_blank(const struct raft_group *g, const struct journal_group *state)
 {
-    return !g->repair.is_corrupt && log_first_index(g->log) == FIRST_INDEX &&
+    return !raft_group_is_damaged(g) && log_first_index(g->log) == FIRST_INDEX &&
            log_last_index(g->log) < FIRST_INDEX && state->snapshot.size == 0;
 }
 
@@ -249,7 +255,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     bool may_bootstrap = !is_blank(g, &state) || uninitialized_note_blank(g, &state);
     only_replica_note_opened(g);
     uninitialized_note_opened(g, state.snapshot.size > 0);
-    if (!g->life.closing && may_bootstrap && is_blank(g, &state))
+    if (!raft_group_is_closing(g) && may_bootstrap && is_blank(g, &state))
         bootstrap(g, state.term);
     else
         start_replica(g);
@@ -323,10 +329,11 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
                                  .segment_ms = o->segment_ms,
                                  .cache_bytes = o->cache_bytes,
                                  .bypasses_wal = o->bypasses_wal,
-                                 .first_term = o->first_term,
-                                 .opening = true};
+                                 .first_term = o->first_term};
     g->entry_memory_bytes =
         o->entry_memory_bytes != 0 ? o->entry_memory_bytes : c->options.entry_memory_bytes;
+
+    replica_states_init(&g->states);
     g->libraft = libraft_create(g);
     members_init(g, voters, o->joins);
     raft_inbox_init(&g->inbox);

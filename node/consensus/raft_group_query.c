@@ -18,17 +18,18 @@ uint64_t raft_group_id(const struct raft_group *g)
 
 enum raft_group_role raft_group_role(const struct raft_group *g)
 {
-    if (g->life.failed_status != 0 || !g->running || libraft_state(g->libraft) == LIBRAFT_UNAVAILABLE)
+    if (raft_group_has_failed(g) || !raft_group_is_running(g) ||
+        libraft_state(g->libraft) == LIBRAFT_UNAVAILABLE)
         return RAFT_GROUP_FAILED;
-    return libraft_state(g->libraft) == LIBRAFT_LEADER      ? RAFT_GROUP_LEADER
-           : libraft_state(g->libraft) == LIBRAFT_CANDIDATE ? RAFT_GROUP_CANDIDATE
-                                                            : RAFT_GROUP_FOLLOWER;
+    if (libraft_state(g->libraft) == LIBRAFT_LEADER)
+        return RAFT_GROUP_LEADER;
+    return libraft_state(g->libraft) == LIBRAFT_CANDIDATE ? RAFT_GROUP_CANDIDATE : RAFT_GROUP_FOLLOWER;
 }
 
 bool raft_group_is_ready_leader(const struct raft_group *g)
 {
     return raft_group_leads(g) && g->leader.is_ready && g->leader.term == libraft_term(g->libraft) &&
-           g->life.failed_status == 0;
+           !raft_group_has_failed(g);
 }
 
 uint64_t raft_group_term(const struct raft_group *g)
@@ -69,7 +70,7 @@ size_t raft_group_inflight_bytes(const struct raft_group *g)
 
 uint32_t raft_group_leader(const struct raft_group *g)
 {
-    return g->running ? libraft_leader(g->libraft) : 0;
+    return raft_group_is_running(g) ? libraft_leader(g->libraft) : 0;
 }
 
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
@@ -162,7 +163,7 @@ unsigned raft_group_in_sync_count(const struct raft_group *g)
 
 bool raft_group_caught_up(const struct raft_group *g)
 {
-    if (!g->running || g->life.failed_status != 0 || g->repair.is_corrupt)
+    if (!raft_group_is_running(g) || raft_group_has_failed(g) || raft_group_is_damaged(g))
         return false;
     if (libraft_state(g->libraft) == LIBRAFT_LEADER)
         return g->leader.is_ready;
@@ -178,7 +179,7 @@ bool raft_group_caught_up(const struct raft_group *g)
 
 bool raft_group_catching_up(const struct raft_group *g)
 {
-    return g->repair.is_corrupt || g->catchup != NULL;
+    return raft_group_is_damaged(g) || g->catchup != NULL;
 }
 
 void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlog *sum)
@@ -194,7 +195,7 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
 
 int raft_group_failure(const struct raft_group *g, const char **message)
 {
-    const char *obstacle = g->patching.stops_replica
+    const char *obstacle = raft_group_awaits_patch(g)
                                ? "its log is corrupt, and waits for an intact copy or an accepted loss"
                                : "";
     if (message != NULL)
@@ -207,7 +208,7 @@ bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
 {
     if (libraft_durable_snapshot_index(g->libraft) >= index)
         return true;
-    if (!g->running || g->life.failed_status != 0)
+    if (!raft_group_is_running(g) || raft_group_has_failed(g))
         return false;
     if (libraft_snapshot_index(g->libraft) < index)
         entry_memory_snapshot_idle(g->libraft);
@@ -234,7 +235,7 @@ int64_t raft_group_trim(struct raft_group *g, int64_t offset)
     if (g->pin.from_index != 0 && g->pin.from_index <= limit_index && !raft_group_disk_is_full(g) &&
         consensus_disk_space(g->consensus, g->consensus->options.node_id) < DISK_SPACE_LOW)
         limit_index = g->pin.from_index - 1;
-    if (limit_index > 0 && g->life.failed_status == 0)
+    if (limit_index > 0 && !raft_group_has_failed(g))
         log_truncate_prefix_keeping(g->log, offset, limit_index, applied_kept_index(g));
     return log_start_offset(g->log);
 }

@@ -20,6 +20,33 @@ struct catchup_append {
     bool is_first; /* The log had no records before. */
 };
 
+/* The states to which `advance` leads. */
+#define NEXT_STEPS (SM_BIT(CATCHUP_PAUSED) | SM_BIT(CATCHUP_AWAITING_JOURNAL) | SM_BIT(CATCHUP_QUEUED))
+
+static const struct sm_state states[] = {
+    [CATCHUP_PAUSED] = {"paused", NEXT_STEPS},
+    [CATCHUP_AWAITING_JOURNAL] = {"awaiting the journal", NEXT_STEPS},
+    [CATCHUP_QUEUED] = {"queued", SM_BIT(CATCHUP_THROTTLED) | SM_BIT(CATCHUP_PAUSED)},
+    [CATCHUP_THROTTLED] = {"throttled", SM_BIT(CATCHUP_FETCHING)},
+    [CATCHUP_FETCHING] = {"fetching", SM_BIT(CATCHUP_STORING) | NEXT_STEPS},
+    [CATCHUP_STORING] = {"storing", SM_BIT(CATCHUP_PAUSED)},
+};
+
+static void check_catchup(const struct state_machine *m)
+{
+    const struct catchup *u = container_of(m, struct catchup, sm);
+    ASSERT(u->group->catchup == u);
+    ASSERT(sm_is(m, CATCHUP_PAUSED) == env_timer_running(&u->timer));
+    ASSERT(sm_is(m, CATCHUP_QUEUED) == !list_empty(&u->node));
+    ASSERT(sm_is(m, CATCHUP_STORING) == (u->append != NULL));
+
+    /* A node fetches one chunk at a time. */
+    if (sm_is_any(m, SM_BIT(CATCHUP_THROTTLED) | SM_BIT(CATCHUP_FETCHING) | SM_BIT(CATCHUP_STORING)))
+        ASSERT(u->group->consensus->catchup_active == u);
+}
+
+static const struct sm_type catchup_type = SM_TYPE("catch-up", states, check_catchup);
+
 /* ---- scheduling: one chunk at a time, for the partition with the fewest spare replicas ---- */
 
 static void request(struct catchup *u);
@@ -64,7 +91,10 @@ static void on_next_chunk(struct env_timer *timer)
         schedule_chunk(c);
         return;
     }
+
+    ASSERT(c->catchup_active == NULL);
     c->catchup_active = u;
+    sm_move(&u->sm, CATCHUP_THROTTLED);
     if (throttle_acquire(c->options.throttle, &u->permit, priority, pull_chunk_bytes(&c->peers), on_admitted))
         request(u);
 }
@@ -86,6 +116,8 @@ static void queue_chunk(struct catchup *u)
            LIST_ITEM(before, struct catchup, node)->spare_replicas > u->spare_replicas)
         before = before->prev;
     list_push_front(before, &u->node);
+
+    sm_move(&u->sm, CATCHUP_QUEUED);
     schedule_chunk(c);
 }
 
@@ -101,7 +133,7 @@ static void end_chunk(struct catchup *u, size_t bytes)
 
 void catchup_tick(struct raft_group *g)
 {
-    if (g->catchup && g->catchup->append && raft_group_disk_is_full(g))
+    if (g->catchup && sm_is(&g->catchup->sm, CATCHUP_STORING) && raft_group_disk_is_full(g))
         end_chunk(g->catchup, 0);
 }
 
@@ -162,6 +194,7 @@ static void on_step(struct env_timer *timer);
 static void advance_after(struct catchup *u, uint64_t delay_ns)
 {
     env_timer_start(raft_group_env(u->group), &u->timer, delay_ns, on_step);
+    sm_move(&u->sm, CATCHUP_PAUSED);
 }
 
 static bool fetched_record_is_durable(const struct raft_group *g)
@@ -173,8 +206,8 @@ static void advance(struct catchup *u)
 {
     enum { DURABLE_POLL_NS = 10 * NS_PER_MS };
     struct raft_group *g = u->group;
-    u->waits_for_journal = !fetched_record_is_durable(g);
-    if (u->waits_for_journal) {
+    if (!fetched_record_is_durable(g)) {
+        sm_move(&u->sm, CATCHUP_AWAITING_JOURNAL);
         raft_group_wait_journal(g);
         return;
     }
@@ -200,7 +233,7 @@ static void on_step(struct env_timer *timer)
 
 void catchup_journal_durable(struct raft_group *g)
 {
-    if (g->catchup && g->catchup->waits_for_journal)
+    if (g->catchup && sm_is(&g->catchup->sm, CATCHUP_AWAITING_JOURNAL))
         advance(g->catchup);
 }
 
@@ -218,6 +251,8 @@ static void request(struct catchup *u)
     message.from_index = u->next;
     message.to_index = target_index(u);
     message.max_bytes = (uint32_t)pull_chunk_bytes(&c->peers);
+
+    sm_move(&u->sm, CATCHUP_FETCHING);
     if (pull_start(&c->peers, &u->pull, u->from, &message, RESPONSE_TIMEOUT_MS, on_response) != 0)
         catchup_abort(g, "leader not reachable");
 }
@@ -250,6 +285,8 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     append->catchup = u;
     append->bytes = bytes;
     u->append = append;
+    sm_move(&u->sm, CATCHUP_STORING);
+
     u->next = log_entry_end_index(&entries[n - 1]);
     u->bytes += bytes;
     if (u->next <= target_index(u))
@@ -541,6 +578,7 @@ void catchup_adopt_suffix(struct raft_group *g)
 static void start(struct raft_group *g, struct message *message)
 {
     struct catchup *u = memory_zalloc(sizeof *u);
+    sm_init(&u->sm, &catchup_type);
     list_init(&u->node);
     u->group = g;
     u->from = message->peer;

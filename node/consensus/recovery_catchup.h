@@ -8,6 +8,7 @@
 #ifndef CONSENSUS_RECOVERY_CATCHUP_H
 #define CONSENSUS_RECOVERY_CATCHUP_H
 
+#include "node/base/state_machine.h"
 #include "node/consensus/peers/pull.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/throttle.h"
@@ -23,13 +24,23 @@ struct fetched_suffix {
     uint64_t sequence;   /* Journal position of the record. */
 };
 
+/* Each chunk takes the path PAUSED -> QUEUED -> THROTTLED -> FETCHING -> STORING -> PAUSED. The catch-up is
+ * freed when it is done or aborted, in any state. */
+enum catchup_state {
+    CATCHUP_PAUSED,           /* `timer` starts the next step. */
+    CATCHUP_AWAITING_JOURNAL, /* The record of the fetched suffix is not durable yet. */
+    CATCHUP_QUEUED,           /* Other catch-ups of this node may go first. */
+    CATCHUP_THROTTLED,        /* It is next, and waits for `permit`. */
+    CATCHUP_FETCHING,         /* The request for a chunk is in flight, or its response is being checked. */
+    CATCHUP_STORING,          /* The append of the chunk is in flight. */
+};
+
 struct catchup {
-    /* Link in consensus.catchups_waiting. */
-    struct list node;
+    struct state_machine sm;
+    struct list node;           /* Link in consensus.catchups_waiting. */
     struct throttle_req permit; /* Held from before a request until its chunk is durable. */
     /* Number of in-sync replicas beyond a majority when the catch-up was last queued. */
     int spare_replicas;
-    bool waits_for_journal; /* True while the fetched_suffix record is not durable in the journal. */
     struct raft_group *group;
     struct message install; /* The newest InstallSnapshot, which is delivered at the end. */
     uint32_t from;

@@ -55,8 +55,8 @@ static void respond(struct range_read *s, Flotilla__CatchupResponse *response, s
 {
     const struct raft_group *g = consensus_group(s->consensus, s->raft_group_id);
     Flotilla__PatchSource source = FLOTILLA__PATCH_SOURCE__INIT;
-    if (s->patched_index != 0 && g != NULL && g->log == s->log && g->life.failed_status == 0 &&
-        !g->life.closing) {
+    if (s->patched_index != 0 && g != NULL && g->log == s->log && !raft_group_has_failed(g) &&
+        !raft_group_is_closing(g)) {
         int status = patch_describe_source(g, s->patched_index, &source);
         if (s->behind != NULL)
             response->error = describe_behind(g, s, &source);
@@ -176,7 +176,8 @@ static int serve_patch(struct raft_group *g, uint32_t from, uint64_t correlation
 {
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     Flotilla__PatchSource source = FLOTILLA__PATCH_SOURCE__INIT;
-    if ((!g->running && !g->patching.stops_replica) || g->life.failed_status != 0 || g->life.closing)
+    if ((!raft_group_is_running(g) && !raft_group_awaits_patch(g)) || raft_group_has_failed(g) ||
+        raft_group_is_closing(g))
         return ERR_NOT_READY;
     if (request->snapshot_index != 0)
         return serve_snapshot(g, from, correlation, request);
@@ -205,7 +206,7 @@ static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
 {
     if (request->is_patch)
         return serve_patch(g, from, correlation, request);
-    if (!g->running || !raft_group_has_replica(g, from))
+    if (!raft_group_is_running(g) || !raft_group_has_replica(g, from))
         return ERR_NOT_REPLICA;
     if (request->snapshot_index != 0)
         return serve_snapshot(g, from, correlation, request);

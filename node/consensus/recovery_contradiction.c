@@ -17,7 +17,7 @@ void contradiction_load_commit(struct raft_group *g)
 
 void contradiction_save_commit(struct raft_group *g)
 {
-    if (!g->running || g->members.count == 1 ||
+    if (!raft_group_is_running(g) || g->members.count == 1 ||
         env_sabotaged(raft_group_env(g), SABOTAGE_COMMIT_INDEX_FORGOTTEN))
         return;
     uint64_t durable = log_durable_index(g->log);

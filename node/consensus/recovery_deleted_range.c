@@ -11,7 +11,7 @@ enum { INTERVAL_MS = 1000, RESPONSE_TIMEOUT_MS = 5000 };
 static bool should_free_space(struct raft_group *g)
 {
     return (raft_group_disk_is_full(g) || (g->catchup != NULL && consensus_disk_is_full(g->consensus))) &&
-           !g->snapshot_replaces_log && g->life.failed_status == 0 && !g->life.opening &&
+           !g->snapshot_replaces_log && !raft_group_has_failed(g) && !raft_group_is_opening(g) &&
            libraft_state(g->libraft) == LIBRAFT_FOLLOWER && !libraft_is_storing_snapshot(g->libraft) &&
            g->reload.from_index == 0 && !log_is_removing(g->log) &&
            log_durable_index(g->log) >= log_first_index(g->log);
@@ -107,7 +107,7 @@ static void on_unopened_response(struct peer_pull *pull, const Flotilla__Catchup
     const struct log_options options = raft_group_log_options(g);
     (void)payload;
 
-    if (response->error == ERR_NOT_FOUND && response->first_index > FIRST_INDEX && !g->life.closing)
+    if (response->error == ERR_NOT_FOUND && response->first_index > FIRST_INDEX && !raft_group_is_closing(g))
         log_free_unopened(&options, (struct deleted_prefix){response->first_index, response->first_term},
                           on_freed, g);
     else

@@ -9,8 +9,8 @@
 
 static struct journal_doubt doubt_of(const struct raft_group *g)
 {
-    return g->repair.may_doubt ? journal_get_doubt(g->consensus->options.journal, g->id)
-                               : (struct journal_doubt){0};
+    return g->doubt.may_exist ? journal_get_doubt(g->consensus->options.journal, g->id)
+                              : (struct journal_doubt){0};
 }
 
 bool doubt_exists(const struct raft_group *g)
@@ -25,14 +25,14 @@ bool doubt_is_lost_tail(const struct raft_group *g)
 
 void doubt_clear(struct raft_group *g)
 {
-    g->repair.may_doubt = g->repair.has_judged_tails = false;
+    g->doubt.may_exist = g->doubt.has_judged_tails = false;
     (void)journal_clear_doubt(g->consensus->options.journal, g->id);
 }
 
 /* An only replica has no peer to ask, and every replica can write the first entry again. */
 void doubt_note_opened(struct raft_group *g)
 {
-    g->repair.may_doubt = journal_get_doubt(g->consensus->options.journal, g->id).index != 0;
+    g->doubt.may_exist = journal_get_doubt(g->consensus->options.journal, g->id).index != 0;
     if (!doubt_exists(g) || doubt_is_lost_tail(g))
         return;
     if (members_is_only_voter(g) || doubt_of(g).index <= FIRST_INDEX ||
@@ -136,7 +136,7 @@ bool doubt_is_settled(const struct raft_group *g)
 
 uint32_t raft_group_awaited_voter(const struct raft_group *g)
 {
-    if (!g->running || !doubt_exists(g) || doubt_is_lost_tail(g) || raft_group_leader(g) != 0 ||
+    if (!raft_group_is_running(g) || !doubt_exists(g) || doubt_is_lost_tail(g) || raft_group_leader(g) != 0 ||
         !raft_group_has_voter(g, g->consensus->options.node_id))
         return 0;
 
@@ -149,16 +149,16 @@ uint32_t raft_group_awaited_voter(const struct raft_group *g)
 /* The metadata log has no offsets, and its flag means a loss in the whole cluster. */
 static bool can_begin_skip(const struct raft_group *g)
 {
-    return g->running && g->callbacks->next_offset != NULL && !g->leader.must_skip;
+    return raft_group_is_running(g) && g->callbacks->next_offset != NULL && !g->leader.must_skip;
 }
 
 /* The partition continues only after a replica with a lost tail has all reports, so that replica records the
  * loss first. If no voter is intact, offer_lost_tail reports it instead. */
 static void report_uncertain_tail(struct raft_group *g, const struct tally *t)
 {
-    if (!t->is_complete || g->repair.has_judged_tails)
+    if (!t->is_complete || g->doubt.has_judged_tails)
         return;
-    g->repair.has_judged_tails = true;
+    g->doubt.has_judged_tails = true;
     if (all_tails_are_lost(g, t) || env_sabotaged(raft_group_env(g), SABOTAGE_LOSS_FORGOTTEN))
         return;
 
@@ -172,7 +172,7 @@ static void report_uncertain_tail(struct raft_group *g, const struct tally *t)
 
 void doubt_note_reports(struct raft_group *g)
 {
-    if (!doubt_is_lost_tail(g) || !g->running || g->callbacks->next_offset == NULL)
+    if (!doubt_is_lost_tail(g) || !raft_group_is_running(g) || g->callbacks->next_offset == NULL)
         return;
     const struct tally t = count_reports(g);
     if (!members_is_majority(&g->members, t.unknown_ends))
@@ -205,8 +205,7 @@ static void offer_lost_tail(struct raft_group *g)
 {
     enum { INTERVAL_MS = 1000 };
     const uint64_t now_ms = env_now_ms(raft_group_env(g)), last = libraft_last_index(g->libraft);
-    if (g->callbacks->gives_up == NULL || g->survey.mark != JOURNAL_MARK_NONE ||
-        now_ms < g->repair.give_up_ms)
+    if (g->callbacks->gives_up == NULL || g->survey.mark != JOURNAL_MARK_NONE || now_ms < g->doubt.give_up_ms)
         return;
 
     const struct tally t = count_reports(g);
@@ -219,7 +218,7 @@ static void offer_lost_tail(struct raft_group *g)
                                 .end_index = last + 2,
                                 .first_offset = log_end_offset(g->log),
                                 .end_offset = -1};
-    g->repair.give_up_ms = now_ms + INTERVAL_MS;
+    g->doubt.give_up_ms = now_ms + INTERVAL_MS;
     if (g->callbacks->gives_up(g->data, &lost, &markers)) {
         leader_note_loss(g);
         g->survey.mark = JOURNAL_MARK_RECOVER;
@@ -230,7 +229,7 @@ static void offer_lost_tail(struct raft_group *g)
 
 void doubt_tick(struct raft_group *g)
 {
-    if (raft_group_leader(g) != 0 || g->life.failed_status != 0)
+    if (raft_group_leader(g) != 0 || raft_group_has_failed(g))
         return;
 
     if (doubt_exists(g) || g->repair.known_end_index != 0)

@@ -18,6 +18,12 @@
 struct message;
 struct raft_group;
 
+struct tail_doubt {
+    bool may_exist;        /* False if the journal has no doubt, which saves the lookup. */
+    bool has_judged_tails; /* Every voter has reported since this replica lost its tail. */
+    uint64_t give_up_ms;   /* Earliest time to ask again whether a lost tail is given up. */
+};
+
 /* Loads the doubt from the journal. Call it after opening the log and before starting libraft. */
 void doubt_note_opened(struct raft_group *g);
 bool doubt_exists(const struct raft_group *g);

@@ -26,7 +26,7 @@ static void accept_corruption(struct raft_group *g)
     LOG(g->consensus->options.logger, LOG_ERROR,
         "the only replica continues with the intact part of its corrupt log", "group=%s", g->name);
     leader_note_loss(g);
-    g->repair.is_corrupt = g->uninitialized.is_wiped = false;
+    sm_move(&g->states.integrity, INTEGRITY_INTACT);
     journal_put_corrupt(g->consensus->options.journal, g->id, false);
 }
 
@@ -101,13 +101,13 @@ static bool has_complete_state(const struct raft_group *g)
 
 bool only_replica_check_state(struct raft_group *g)
 {
-    if (!g->snapshot_replaces_log || !g->repair.is_corrupt || !members_is_only_voter(g))
+    if (!g->snapshot_replaces_log || !raft_group_is_damaged(g) || !members_is_only_voter(g))
         return true;
     if (!has_complete_state(g))
         return g->survey.mark == JOURNAL_MARK_RECOVER;
     LOG(g->consensus->options.logger, LOG_WARN,
         "the only replica has discarded its corrupt entries without losing any state", "group=%s", g->name);
-    g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
+    repair_accept_log(g);
     return true;
 }
 
@@ -145,7 +145,7 @@ void only_replica_expect_entry(struct raft_group *g, uint64_t index)
 bool only_replica_continues(const struct raft_group *g)
 {
     bool awaits_survey =
-        g->snapshot_replaces_log && g->repair.is_corrupt && g->survey.mark == JOURNAL_MARK_RECOVER;
+        g->snapshot_replaces_log && raft_group_is_damaged(g) && g->survey.mark == JOURNAL_MARK_RECOVER;
     return members_is_only_voter(g) && !awaits_survey;
 }
 
@@ -256,7 +256,7 @@ void only_replica_note_opened(struct raft_group *g)
         return;
 
     const bool was_accepted = g->leader.must_skip;
-    if (g->repair.is_corrupt)
+    if (raft_group_is_damaged(g))
         accept_corruption(g);
     if (log_first_index(g->log) > patch_snapshot_position(g).index + 1)
         (void)only_replica_advance_snapshot(g);

@@ -73,9 +73,9 @@ uint64_t patch_blocking_index(const struct raft_group *g)
 
 void patch_stop_replica(struct raft_group *g, const struct log_recovery *recovery)
 {
-    g->patching.stops_replica = g->repair.is_corrupt = true;
     g->patching.end_term = recovery != NULL ? recovery->known_end_term : log_last_term(g->log);
     g->patching.end_index = recovery != NULL ? recovery->known_end_index : log_last_index(g->log);
+    sm_move(&g->states.activity, ACTIVITY_AWAITING_PATCH);
 }
 
 static void reopen(struct raft_group *g)
@@ -87,7 +87,7 @@ void patch_note_filled(void *group, bool needs_reopening)
 {
     struct raft_group *g = group;
     g->consensus->counts.patches++;
-    if (needs_reopening || (g->patching.stops_replica && patch_blocking_index(g) == 0))
+    if (needs_reopening || (raft_group_awaits_patch(g) && patch_blocking_index(g) == 0))
         reopen(g);
 }
 
@@ -118,7 +118,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
     source->last_index = log_last_index(g->log);
     source->last_term = log_last_term(g->log);
     source->highest_index = repair_highest_index(g);
-    if (g->running) {
+    if (raft_group_is_running(g)) {
         source->commit_index = max_u64(source->commit_index, libraft_commit_index(g->libraft));
         source->last_index = libraft_last_index(g->libraft);
         source->last_term = libraft_term_at(g->libraft, source->last_index);
@@ -126,7 +126,7 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
             !repair_is_pending(g) && raft_group_joined(g) && !log_next_hole(g->log, index, &hole);
         source->is_leader = raft_group_is_ready_leader(g);
     }
-    if (g->patching.stops_replica && g->patching.end_index != 0 && index > g->patching.end_index)
+    if (raft_group_awaits_patch(g) && g->patching.end_index != 0 && index > g->patching.end_index)
         return 0;
     if (!log_next_hole(g->log, index, &hole))
         return log_is_blocked(g->log) ? ERR_NOT_READY : 0;
@@ -217,7 +217,7 @@ static void truncate_at_hole(struct patch_fetch *f)
 
 static bool is_blocking(const struct raft_group *g, const struct log_hole *needed)
 {
-    uint64_t index = g->patching.stops_replica ? patch_blocking_index(g) : 0;
+    uint64_t index = raft_group_awaits_patch(g) ? patch_blocking_index(g) : 0;
     struct log_hole hole;
     return index != 0 && log_next_hole(g->log, needed->first_index, &hole) && hole.first_index == index;
 }
@@ -348,8 +348,9 @@ static bool give_up(struct patch_fetch *f, const struct log_hole *needed)
     struct bytes markers = {0}, batches = {0};
     uint64_t term;
     struct lost_entries lost = find_lost(f, needed, &term);
-    bool has_state = !lost.is_applied ? !f->tally.is_applied && is_blocking(g, needed)
-                                      : !g->running || raft_group_secure_snapshot(g, lost.end_index - 1);
+    bool has_state = !lost.is_applied
+                         ? !f->tally.is_applied && is_blocking(g, needed)
+                         : !raft_group_is_running(g) || raft_group_secure_snapshot(g, lost.end_index - 1);
     bool is_given_up = has_state && owner_gives_up(g, &lost, &markers);
     if (is_given_up)
         LOG(g->consensus->options.logger, LOG_WARN, "giving up entries that no replica has",
@@ -489,11 +490,21 @@ static void note_silence(struct patch_fetch *f)
     const struct consensus_options *o = &f->group->consensus->options;
     const struct raft_group *g = f->group;
     /* The metadata log expects every host, although few of them vote. */
-    bool may_have_joined =
-        !g->running && !g->snapshot_replaces_log && node_set_has(&g->members.preferred, f->peer);
+    bool may_have_joined = !raft_group_is_running(g) && !g->snapshot_replaces_log &&
+                           node_set_has(&g->members.preferred, f->peer);
     if ((raft_group_has_voter(g, f->peer) || may_have_joined) &&
         (o->has_moved_away == NULL || !o->has_moved_away(o->data, f->group->id, f->peer)))
         f->tally.silent = f->peer;
+}
+
+/* A hole without an end cannot be patched, so the request only asks whether the peer has its first entry. */
+static uint64_t wanted_bytes(const struct log_hole *needed)
+{
+    if (!has_end(needed))
+        return 1;
+    if (needed->end_index == LOG_HOLE_UNKNOWN)
+        return needed->end_position - min_u64(needed->first_position, needed->end_position);
+    return UINT64_MAX;
 }
 
 /* The entry after the hole is requested too, because it may be the only one of the proof term. A stopped
@@ -508,21 +519,20 @@ static void ask_next_member(struct patch_fetch *f)
     message.raft_group_id = g->id;
     message.from_index = needed.first_index;
     message.to_index = needed.end_index;
-    message.max_bytes =
-        (uint32_t)min_u64(pull_chunk_bytes(&c->peers),
-                          !has_end(&needed) ? 1
-                          : needed.end_index == LOG_HOLE_UNKNOWN
-                              ? needed.end_position - min_u64(needed.first_position, needed.end_position)
-                              : UINT64_MAX);
+    message.max_bytes = (uint32_t)min_u64(pull_chunk_bytes(&c->peers), wanted_bytes(&needed));
     message.is_patch = true;
     const struct members *m = &g->members;
-    const unsigned count = m->count + (g->running ? 0 : m->preferred.count);
+    const unsigned count = m->count + (raft_group_is_running(g) ? 0 : m->preferred.count);
     while (f->tally.asked <= count && !should_truncate(f, &needed)) {
         const unsigned i = f->tally.asked++;
         bool is_member = i < m->count;
-        f->peer = is_member   ? m->ids[i]
-                  : i < count ? m->preferred.ids[i - m->count]
-                              : consensus_leader_of(c, g->id, NULL);
+        if (is_member)
+            f->peer = m->ids[i];
+        else if (i < count)
+            f->peer = m->preferred.ids[i - m->count];
+        else
+            f->peer = consensus_leader_of(c, g->id, NULL);
+
         if (f->peer == 0 || f->peer == c->options.node_id ||
             (!is_member && raft_group_has_replica(g, f->peer)))
             continue;
@@ -672,7 +682,7 @@ static bool copy_entry(const struct raft_group *g, uint64_t index, int64_t *offs
 {
     struct batch_header header;
     struct log_entry entry;
-    if (!g->running || !libraft_entry_at(g->libraft, index, &entry))
+    if (!raft_group_is_running(g) || !libraft_entry_at(g->libraft, index, &entry))
         return false;
     if (entry.kind != LOG_DATA) {
         batch_control_encode(out,
@@ -708,7 +718,7 @@ static void on_next_entry(struct env_task *task)
         index++;
     /* The memory may also have a part of the hole that no other replica has. */
     for (uint64_t next = max_u64(index, libraft_compacted_index(g->libraft)) + 1;
-         g->running && batches.size == 0 && next < needed.end_index &&
+         raft_group_is_running(g) && batches.size == 0 && next < needed.end_index &&
          f->tally.next_index == LOG_HOLE_UNKNOWN;
          next++) {
         struct batch_header header;
@@ -728,7 +738,8 @@ static void on_next_entry(struct env_task *task)
 bool patch_fetch_start(void *group)
 {
     struct raft_group *g = group;
-    if ((!g->running && !g->patching.stops_replica) || g->life.failed_status != 0 || g->life.closing)
+    if ((!raft_group_is_running(g) && !raft_group_awaits_patch(g)) || raft_group_has_failed(g) ||
+        raft_group_is_closing(g))
         return false;
     struct patch_fetch *f = g->patching.fetch = memory_zalloc(sizeof *f);
     f->group = g;

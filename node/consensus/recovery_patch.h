@@ -1,7 +1,8 @@
 /* Fills the holes of a replica's log (storage/log/log_holes.h, decision 184).
  *
  * An attempt takes each entry from libraft's memory, or else from the first replica that has it. Meanwhile
- * the replica keeps its role, unless it needs the entries to start: then it stays *stopped*, and only
+ * the replica keeps its role, unless it needs the entries to start: then it stays *stopped*
+ * (ACTIVITY_AWAITING_PATCH), and only
  * exchanges patches. If no replica has an entry, one of these follows:
  *
  * - A stopped replica adopts a peer's snapshot that covers the entry (recovery_adoption.h).
@@ -20,7 +21,6 @@ struct raft_group;
 
 struct patching {
     struct patch_fetch *fetch; /* NULL unless an attempt runs. */
-    bool stops_replica;
     /* Of a stopped replica: where its log ends with all holes. The index is 0 if that is unknown. */
     uint64_t end_term, end_index;
     unsigned refusals; /* Times that the owner has kept deleted entries which stop the replica. */

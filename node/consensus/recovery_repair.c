@@ -26,17 +26,18 @@
 
 bool repair_is_pending(const struct raft_group *g)
 {
-    return g->repair.is_corrupt || doubt_exists(g);
+    return raft_group_is_damaged(g) || doubt_exists(g);
 }
 
-/* A stopped replica counts as corrupt, so only the journal shows whether it had lost entries before. */
+/* A replica that awaits a patch may not have loaded its integrity, so this asks the journal. */
 uint64_t repair_highest_index(const struct raft_group *g)
 {
     const struct journal *journal = g->consensus->options.journal;
     struct journal_group state;
     journal_get(journal, g->id, &state);
-    const uint64_t end = g->running ? libraft_last_index(g->libraft) : g->patching.end_index;
-    if (end == 0 || (state.corrupt && state.known_end_index == 0) || (g->running && !raft_group_joined(g)))
+    const uint64_t end = raft_group_is_running(g) ? libraft_last_index(g->libraft) : g->patching.end_index;
+    if (end == 0 || (state.corrupt && state.known_end_index == 0) ||
+        (raft_group_is_running(g) && !raft_group_joined(g)))
         return 0;
 
     return max_u64(end, max_u64(state.known_end_index, journal_get_doubt(journal, g->id).index));
@@ -46,7 +47,7 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
 {
     struct journal *journal = g->consensus->options.journal;
     struct journal_group recorded;
-    g->repair.is_corrupt = true;
+    replica_states_note_damage(&g->states, INTEGRITY_CORRUPT);
     g->repair.sequence = journal_put_corrupt_with_end(journal, g->id, term, index);
     journal_get(journal, g->id, &recorded);
     g->repair.known_end_term = recorded.known_end_term;
@@ -54,6 +55,14 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
     g->repair.target_term = 0;
     FOLLOWERS_FOREACH (f, &g->followers)
         f->report_expires_ms = 0; /* The report may be older than the entries that are discarded. */
+}
+
+void repair_accept_log(struct raft_group *g)
+{
+    g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
+    g->doubt = (struct tail_doubt){0};
+    if (!sm_is(&g->states.integrity, INTEGRITY_INTACT))
+        sm_move(&g->states.integrity, INTEGRITY_INTACT);
 }
 
 /* Returns the index of this replica's first entry that the candidate cannot have, or 0. */
@@ -73,7 +82,7 @@ static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct 
  * only the first entry shows that the partition has never had a leader, unless this replica knows better. */
 static bool is_first_election(const struct raft_group *g, const struct request_vote *vote)
 {
-    return !g->detects_wiped_disk && g->uninitialized.is_wiped && vote->last_log_index == FIRST_INDEX &&
+    return !g->detects_wiped_disk && raft_group_is_wiped(g) && vote->last_log_index == FIRST_INDEX &&
            libraft_last_index(g->libraft) <= FIRST_INDEX;
 }
 
@@ -118,8 +127,8 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
     /* libraft additionally compares the candidate's log with the entries received since the corruption. */
     const struct request_vote *vote = &message->request_vote;
     if (doubt_exists(g) && !doubt_is_covered_by(g, vote->last_log_term, vote->last_log_index))
-        return !g->repair.is_corrupt || !may_vote_in_pair(g, message);
-    return g->repair.is_corrupt && !doubt_is_lost_tail(g) &&
+        return !raft_group_is_damaged(g) || !may_vote_in_pair(g, message);
+    return raft_group_is_damaged(g) && !doubt_is_lost_tail(g) &&
            !covers_known_end(&g->repair, vote->last_log_term, vote->last_log_index) &&
            !may_vote_in_pair(g, message);
 }
@@ -167,7 +176,7 @@ void repair_tick(struct raft_group *g)
     } else if (now_ms >= g->repair.alarm_ms) {
         g->repair.alarm_ms = now_ms + REPEAT_MS;
         LOG(g->consensus->options.logger, LOG_ERROR,
-            g->repair.is_corrupt
+            raft_group_is_damaged(g)
                 ? "a corrupt replica waits for a leader to repair it: start the nodes of its other replicas; "
                   "if a majority of them is corrupt, do not restore an older backup, and see "
                   "docs/how-to/repair-corruption.md"
@@ -215,32 +224,35 @@ static bool lacks_nothing(const struct raft_group *g)
 {
     if (doubt_exists(g) && !doubt_is_settled(g))
         return false;
-    return !g->repair.is_corrupt || doubt_is_lost_tail(g) || has_stored_all_committed(g);
+    return !raft_group_is_damaged(g) || doubt_is_lost_tail(g) || has_stored_all_committed(g);
 }
 
 void repair_advance(struct raft_group *g)
 {
-    if (!repair_is_pending(g) || !g->running || g->life.failed_status != 0 ||
+    if (!repair_is_pending(g) || !raft_group_is_running(g) || raft_group_has_failed(g) ||
         libraft_state(g->libraft) != LIBRAFT_FOLLOWER || g->catchup)
         return;
     if (libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
         !(has_applied_target(g) || lacks_nothing(g)))
         return;
+
     if (doubt_exists(g) && g->members.voter_count == 1 && raft_group_leader(g) == 0) {
         /* An only voter may elect itself only at a start (guard_single_voter). */
         g->reload.from_index = libraft_last_index(g->libraft) + 1;
         g->drive.needs_pass = true;
     }
-    if (!g->repair.is_corrupt) {
+    if (!raft_group_is_damaged(g)) {
         doubt_clear(g);
         return;
     }
+
     /* A replica that has just been added loses nothing, so its first filling is no reason for a warning. */
     bool is_voter = raft_group_has_voter(g, g->consensus->options.node_id);
     uninitialized_note_repaired(g);
-    g->repair.is_corrupt = false;
+    sm_move(&g->states.integrity, INTEGRITY_INTACT);
     g->repair.known_end_term = g->repair.known_end_index = 0;
     g->repair.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false);
+
     if (!is_voter) {
         /* The leader promotes it upon this response, which therefore waits for the record. */
         raft_group_await_record(g, g->repair.sequence);

@@ -1,8 +1,9 @@
 /* The repair of a corrupt replica. Such a replica may have lost entries that it had acknowledged, so its vote
  * could elect a leader that lacks them. recovery_repair.c gives the rules and their exceptions.
  *
- * Invariants: `is_corrupt` mirrors a flag in the journal and survives restarts. While it is set, the replica
- * does not campaign, and it votes only where the lost entries cannot matter or in a forced recovery. */
+ * The journal stores the replica's integrity (raft_group_states.h), so it survives restarts. A corrupt or
+ * wiped replica does not campaign, and it votes only where the lost entries cannot matter or in a forced
+ * recovery. */
 #ifndef CONSENSUS_RECOVERY_REPAIR_H
 #define CONSENSUS_RECOVERY_REPAIR_H
 
@@ -11,15 +12,11 @@
 struct raft_group;
 
 struct repair {
-    bool is_corrupt;
-    bool may_doubt;           /* False if the journal has no doubt (recovery_doubt.h), which saves the lookup. */
-    bool has_judged_tails;    /* Every voter has reported since this replica lost its tail (recovery_doubt.c). */
-    uint64_t sequence;        /* Journal position of the last change of is_corrupt. */
+    uint64_t sequence;        /* Journal position of the last change of the integrity. */
     uint64_t known_end_term;  /* Term of the log's last entry before the corruption. */
     uint64_t known_end_index; /* Index of the log's last entry before the corruption; 0 if unknown. */
     uint64_t target_term;     /* Term of the leader that set target_commit; 0 if there is no target. */
     uint64_t target_commit;   /* The repair is complete once this index is applied. */
-    uint64_t give_up_ms;      /* Earliest time to ask again whether a lost tail is given up (recovery_doubt.h). */
     uint64_t alarm_ms;        /* Time at which to log that there is no leader; 0 while there is one. */
 };
 
@@ -30,6 +27,8 @@ bool repair_is_pending(const struct raft_group *g);
 uint64_t repair_highest_index(const struct raft_group *g);
 /* Marks the replica as corrupt before its entries up to (term, index) are discarded. */
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
+/* Declares the remaining entries to be the complete log, which ends a corruption and a doubt. */
+void repair_accept_log(struct raft_group *g);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */
 bool repair_rejects(struct raft_group *g, const struct message *message);
 /* Sets the commit index that completes the repair, from an AppendEntries of a current, ready leader. */

@@ -125,7 +125,7 @@ void set_aside_watch(struct raft_group *g)
 
 static bool is_whole(const struct raft_group *g)
 {
-    return g != NULL && !g->life.opening && !g->life.closing && raft_group_caught_up(g) &&
+    return g != NULL && !raft_group_is_opening(g) && !raft_group_is_closing(g) && raft_group_caught_up(g) &&
            !log_next_hole(g->log, 0, &(struct log_hole){0});
 }
 
@@ -141,7 +141,7 @@ static bool repair_lacks_space(const struct raft_group *g, uint64_t bytes)
 static enum damaged_action judge_replica(const struct set_aside *s, const struct aside_directory *d)
 {
     const struct raft_group *g = consensus_group(s->consensus, d->raft_group_id);
-    if (g == NULL || !g->running || g->life.failed_status != 0)
+    if (g == NULL || !raft_group_is_running(g) || raft_group_has_failed(g))
         return DAMAGED_COUNT;
     if (members_is_only_voter(g))
         return DAMAGED_KEEP;

@@ -17,11 +17,6 @@ enum {
     REPEAT_LOG_MS = 30000,
 };
 
-static bool is_uninitialized(const struct raft_group *g)
-{
-    return g->uninitialized.is_joining && !g->repair.is_corrupt;
-}
-
 static void clear_mark(struct raft_group *g)
 {
     g->survey.mark = JOURNAL_MARK_NONE;
@@ -53,8 +48,8 @@ static struct replica_report own_report(struct raft_group *g)
         .last_index = last,
         .last_term = libraft_term_at(g->libraft, last),
         .holds_data =
-            g->repair.is_corrupt || log_end_offset(g->log) > 0 || uninitialized_node_has_other_groups(g),
-        .end_is_unknown = g->repair.is_corrupt && g->repair.known_end_index == 0,
+            raft_group_is_damaged(g) || log_end_offset(g->log) > 0 || uninitialized_node_has_other_groups(g),
+        .end_is_unknown = raft_group_is_damaged(g) && g->repair.known_end_index == 0,
         .highest_index = repair_highest_index(g),
     };
 }
@@ -131,13 +126,14 @@ bool survey_has_moved_away(const struct raft_group *g, uint32_t node_id)
 /* Returns why the peer prevents the election, or NULL. */
 static const char *objection(struct raft_group *g, const struct follower *f)
 {
-    bool bootstraps = is_uninitialized(g);
+    bool bootstraps = raft_group_is_uninitialized(g);
     if (!members_may_vote(g, f->node_id) && (bootstraps || !has_report(g, f)))
         return !bootstraps && core_may_respond(g, f->node_id) ? "does not respond" : NULL;
-    if (!has_report(g, f))
-        return (bootstraps ? bootstrap_is_forced(g) : survey_has_moved_away(g, f->node_id))
-                   ? NULL
-                   : "does not respond";
+    if (!has_report(g, f)) {
+        bool may_be_absent = bootstraps ? bootstrap_is_forced(g) : survey_has_moved_away(g, f->node_id);
+        return may_be_absent ? NULL : "does not respond";
+    }
+
     if (bootstraps)
         return f->report.holds_data ? "holds data" : NULL;
     return is_ahead(g, f) ? "has a longer log" : NULL;
@@ -163,9 +159,10 @@ static void log_waiting(struct raft_group *g, const char *objections)
         return;
     g->survey.log_ms = now_ms + REPEAT_LOG_MS;
     LOG(g->consensus->options.logger, LOG_WARN,
-        is_uninitialized(g) ? "this node is empty and will not bootstrap a cluster until every peer reports "
-                              "that it is empty too"
-                            : "forced recovery waits for a peer",
+        raft_group_is_uninitialized(g)
+            ? "this node is empty and will not bootstrap a cluster until every peer reports "
+              "that it is empty too"
+            : "forced recovery waits for a peer",
         "group=%s reason=\"%s\"", g->name, objections);
 }
 
@@ -173,13 +170,14 @@ static void log_waiting(struct raft_group *g, const char *objections)
 
 bool survey_blocks_campaign(const struct raft_group *g)
 {
-    return is_uninitialized(g) && !g->survey.is_unanimous && !raft_group_leads(g) &&
+    return raft_group_is_uninitialized(g) && !g->survey.is_unanimous && !raft_group_leads(g) &&
            !env_sabotaged(raft_group_env(g), SABOTAGE_MAJORITY_BOOTSTRAPS);
 }
 
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size)
 {
-    return g->running && survey_blocks_campaign(g) && describe_objections(g, reason, reason_size);
+    return raft_group_is_running(g) && survey_blocks_campaign(g) &&
+           describe_objections(g, reason, reason_size);
 }
 
 /* Restarts the election timer, which has expired on all nodes while they waited. */
@@ -241,19 +239,19 @@ bool survey_takes_over(struct raft_group *g)
     raft_group_freeze(g, g->consensus->options.election_timeout_ms);
     (void)raft_group_take_over(g, &takeover); /* The next tick tries again. */
     free(learners);
-    return !g->running;
+    return !raft_group_is_running(g);
 }
 
 /* ---- periodic work ---- */
 
 bool survey_is_active(const struct raft_group *g)
 {
-    return is_uninitialized(g) || g->survey.mark == JOURNAL_MARK_RECOVER;
+    return raft_group_is_uninitialized(g) || g->survey.mark == JOURNAL_MARK_RECOVER;
 }
 
 static void clear_fulfilled_mark(struct raft_group *g)
 {
-    if (g->survey.mark == JOURNAL_MARK_BOOTSTRAP && !is_uninitialized(g))
+    if (g->survey.mark == JOURNAL_MARK_BOOTSTRAP && !raft_group_is_uninitialized(g))
         clear_mark(g);
     if (g->survey.mark == JOURNAL_MARK_RECOVER && raft_group_caught_up(g) &&
         (!raft_group_leads(g) || has_intact_majority(g))) {
@@ -266,7 +264,7 @@ void survey_tick(struct raft_group *g)
 {
     char objections[256];
     clear_fulfilled_mark(g);
-    if (!survey_is_active(g) || raft_group_leads(g) || g->life.failed_status != 0)
+    if (!survey_is_active(g) || raft_group_leads(g) || raft_group_has_failed(g))
         return;
     bool was_unanimous = g->survey.is_unanimous;
     survey_request_reports(g);
@@ -278,8 +276,8 @@ void survey_tick(struct raft_group *g)
         return; /* Core 0 logs the wait for its host. */
     if (!g->survey.is_unanimous)
         log_waiting(g, objections);
-    else if (is_uninitialized(g) && !was_unanimous)
+    else if (raft_group_is_uninitialized(g) && !was_unanimous)
         begin_bootstrap(g);
-    else if (g->repair.is_corrupt && raft_group_leader(g) == 0 && may_accept_loss(g))
+    else if (raft_group_is_damaged(g) && raft_group_leader(g) == 0 && may_accept_loss(g))
         accept_loss(g);
 }

@@ -3,11 +3,6 @@
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 
-static bool is_usable(const struct raft_group *g)
-{
-    return g->running && g->life.failed_status == 0 && !g->life.opening && !g->life.closing;
-}
-
 static bool has_fetched_entries(const struct raft_group *g)
 {
     return g->fetched.from_index != 0 && log_last_index(g->log) > libraft_last_index(g->libraft);
@@ -19,7 +14,7 @@ static bool has_fetched_entries(const struct raft_group *g)
  * entries that the new leader has replaced. */
 void raft_group_freeze(struct raft_group *g, uint64_t duration_ms)
 {
-    if (!is_usable(g))
+    if (!raft_group_is_usable(g))
         return;
     g->takeover.frozen_until_ms = env_now_ms(raft_group_env(g)) + duration_ms;
     quiescence_wake(g);
@@ -45,7 +40,7 @@ bool takeover_rejects(struct raft_group *g, const struct message *message)
 
 static bool is_frozen(const struct raft_group *g)
 {
-    return is_usable(g) && env_now_ms(raft_group_env(g)) < g->takeover.frozen_until_ms &&
+    return raft_group_is_usable(g) && env_now_ms(raft_group_env(g)) < g->takeover.frozen_until_ms &&
            !raft_group_leads(g) && !raft_group_is_interrupted(g) && !libraft_is_writing(g->libraft) &&
            !has_fetched_entries(g);
 }
@@ -56,16 +51,19 @@ static bool is_frozen(const struct raft_group *g)
  */
 bool raft_group_position(const struct raft_group *g, struct raft_group_position *position)
 {
-    if (!is_usable(g))
+    if (!raft_group_is_usable(g))
         return false;
+
     uint64_t last = raft_group_joined(g) ? libraft_last_index(g->libraft) : 0;
+    int64_t end_offset = 0;
+    if (last != 0)
+        end_offset = has_fetched_entries(g) ? -1 : log_end_offset(g->log);
+
     *position = (struct raft_group_position){
         .last_term = libraft_term_at(g->libraft, last),
         .last_index = last,
-        .end_offset = last == 0                ? 0
-                      : has_fetched_entries(g) ? -1
-                                               : log_end_offset(g->log),
-        .is_intact = !g->repair.is_corrupt && raft_group_joined(g),
+        .end_offset = end_offset,
+        .is_intact = !raft_group_is_damaged(g) && raft_group_joined(g),
         .is_frozen = is_frozen(g),
     };
     return true;
@@ -88,7 +86,7 @@ static void on_appended(struct log_append_req *req, int status)
     struct raft_group *g = req->data;
     char message[256] = "";
     free(req);
-    if (status != 0 || g->life.closing || g->life.failed_status != 0)
+    if (status != 0 || raft_group_is_closing(g) || raft_group_has_failed(g))
         return; /* The log reports its own failure. */
     int rv = raft_group_start(g, message, sizeof message);
     if (rv != 0)
@@ -101,8 +99,7 @@ static void on_appended(struct log_append_req *req, int status)
 /* Declares the remaining entries to be the complete log. */
 static void accept_log(struct raft_group *g, bool is_empty)
 {
-    g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
-    g->uninitialized.is_wiped = false;
+    repair_accept_log(g);
     catchup_adopt_suffix(g);
     if (is_empty)
         log_reset(g->log, FIRST_INDEX, 0, 0);
@@ -157,7 +154,7 @@ int raft_group_take_over(struct raft_group *g, const struct raft_group_takeover 
         (is_empty && t->batch != NULL))
         return ERR_INVALID_ARGUMENT;
     g->takeover.frozen_until_ms = 0;
-    raft_group_stop(g);
+    raft_group_stop(g, ACTIVITY_TAKING_OVER);
     if (t->batch == NULL) /* The batch records the loss otherwise. */
         leader_note_loss(g);
     accept_log(g, is_empty);

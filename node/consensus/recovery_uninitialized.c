@@ -47,7 +47,8 @@ static void mark_wiped(struct raft_group *g)
         "this node's disk is empty but the cluster has data: its replicas will vote again once they are "
         "repaired",
         "group=%s", g->name);
-    g->repair.is_corrupt = g->uninitialized.is_wiped = true;
+
+    replica_states_note_damage(&g->states, INTEGRITY_WIPED);
     g->repair.known_end_term = g->repair.known_end_index = 0;
     g->repair.target_term = 0;
     if (!env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_FLAG_LOST))
@@ -62,10 +63,12 @@ bool uninitialized_note_blank(struct raft_group *g, const struct journal_group *
     if (!g->members.joins || state->mark == JOURNAL_MARK_RECOVER || state->members.is_only_voter ||
         env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_BOOTSTRAPS))
         return true;
-    g->uninitialized.is_late_voter = !g->detects_wiped_disk && state->members.index == 0 &&
-                                     node_set_has(&g->members.assumed, g->consensus->options.node_id);
-    if (!g->uninitialized.is_late_voter) {
-        g->repair.is_corrupt = g->uninitialized.is_wiped = true;
+
+    if (!g->detects_wiped_disk && state->members.index == 0 &&
+        node_set_has(&g->members.assumed, g->consensus->options.node_id)) {
+        sm_move(&g->states.joining, JOINING_LATE_VOTER);
+    } else {
+        replica_states_note_damage(&g->states, INTEGRITY_WIPED);
         g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
     }
     return false;
@@ -73,24 +76,33 @@ bool uninitialized_note_blank(struct raft_group *g, const struct journal_group *
 
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)
 {
-    if (!g->detects_wiped_disk || members_is_only_voter(g) ||
-        env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_REPLICA_VOTES))
+    if (sm_is(&g->states.joining, JOINING_LATE_VOTER))
         return;
+    if (!g->detects_wiped_disk || members_is_only_voter(g) ||
+        env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_REPLICA_VOTES)) {
+        sm_move(&g->states.joining, JOINING_JOINED);
+        return;
+    }
+
     bool is_blank =
         !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !uninitialized_node_has_other_groups(g);
-    g->uninitialized.is_joining = is_blank || g->uninitialized.is_wiped;
-    if (is_blank && g->repair.is_corrupt && !g->uninitialized.is_wiped)
+    if (is_blank && sm_is(&g->states.integrity, INTEGRITY_CORRUPT))
         mark_wiped(g);
+
+    if (raft_group_is_wiped(g))
+        sm_move(&g->states.joining, JOINING_REFILLING);
+    else
+        sm_move(&g->states.joining, is_blank ? JOINING_UNINITIALIZED : JOINING_JOINED);
 }
 
 bool raft_group_joined(const struct raft_group *g)
 {
-    return !g->uninitialized.is_joining;
+    return !sm_is_any(&g->states.joining, SM_BIT(JOINING_UNINITIALIZED) | SM_BIT(JOINING_REFILLING));
 }
 
 bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message)
 {
-    return !g->uninitialized.is_wiped || members_is_pair(g) ||
+    return !raft_group_is_wiped(g) || members_is_pair(g) ||
            message->incarnation == rpc_session(g->consensus->rpc);
 }
 
@@ -105,35 +117,35 @@ static bool carries_entries(const struct message *message)
 /* In a Raft group of two, the other replica has every committed entry, so voting for it is always safe. */
 bool uninitialized_rejects(struct raft_group *g, const struct message *message)
 {
-    bool is_uninitialized = g->uninitialized.is_joining && !g->repair.is_corrupt;
+    bool is_uninitialized = raft_group_is_uninitialized(g);
     if (is_uninitialized && message->type == MESSAGE_REQUEST_VOTE)
         return !members_is_pair_with(g, message) && message->request_vote.last_log_index > FIRST_INDEX &&
                !message->forced;
     if (message->type == MESSAGE_TIMEOUT_NOW)
         return survey_blocks_campaign(g);
     if (message->type == MESSAGE_READ_INDEX)
-        return !members_is_pair(g) && (g->uninitialized.is_joining || g->uninitialized.is_wiped);
+        return !members_is_pair(g) && (!raft_group_joined(g) || raft_group_is_wiped(g));
     if (!carries_entries(message) || message->term < libraft_term(g->libraft))
         return false;
     if (is_uninitialized && !message->founding)
         mark_wiped(g);
-    return g->uninitialized.is_wiped && journal_durable(g->consensus->options.journal) < g->repair.sequence;
+    return raft_group_is_wiped(g) && journal_durable(g->consensus->options.journal) < g->repair.sequence;
 }
 
 /* Marks a bootstrap member as joined once it has more than the first entry. A wiped replica does not qualify,
- * because it is marked as corrupt before it stores such entries. */
+ * because it is refilling before it stores such entries. */
 static void note_bootstrap_member(struct raft_group *g)
 {
-    if (g->uninitialized.is_joining && !g->repair.is_corrupt && libraft_last_index(g->libraft) > FIRST_INDEX)
-        g->uninitialized.is_joining = false;
+    if (raft_group_is_uninitialized(g) && libraft_last_index(g->libraft) > FIRST_INDEX)
+        sm_move(&g->states.joining, JOINING_JOINED);
 }
 
 void uninitialized_note_repaired(struct raft_group *g)
 {
-    g->uninitialized.is_wiped = false;
-    if (!g->uninitialized.is_joining)
+    if (!sm_is(&g->states.joining, JOINING_REFILLING))
         return;
-    g->uninitialized.is_joining = false;
+
+    sm_move(&g->states.joining, JOINING_JOINED);
     if (g->callbacks->joined)
         g->callbacks->joined(g->data);
 }
@@ -176,7 +188,7 @@ void uninitialized_filter_result(struct raft_group *g, struct follower *f, struc
 void uninitialized_annotate(const struct raft_group *g, struct message *message)
 {
     if ((message->type == MESSAGE_APPEND_ENTRIES_RESULT || message->type == MESSAGE_SURVEY_RESULT) &&
-        g->uninitialized.is_wiped)
+        raft_group_is_wiped(g))
         message->incarnation = rpc_session(g->consensus->rpc);
     if (message->type != MESSAGE_APPEND_ENTRIES && message->type != MESSAGE_INSTALL_SNAPSHOT)
         return;
@@ -216,7 +228,7 @@ static void append_proof(struct raft_group *g)
 
 void uninitialized_advance(struct raft_group *g)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return;
     note_bootstrap_member(g);
     append_proof(g);

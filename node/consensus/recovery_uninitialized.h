@@ -1,9 +1,11 @@
 /* An uninitialized replica is an empty replica on an empty node. It is either a bootstrap member of a new
  * cluster or a wiped replica, whose disk was replaced. Only a leader can distinguish the two (decision 15).
- * recovery_uninitialized.c describes the protocol; the leader's part of the state is in `struct follower`.
+ * recovery_uninitialized.c describes the protocol, and raft_group_states.h the states. The leader's part of
+ * the state is in `struct follower`.
  *
- * Invariants: a wiped replica is also corrupt (recovery_repair.h), and stores no entry before its flag is durable. A
- * leader ignores its acknowledgements until an entry appended after its first response is committed. */
+ * Invariants: a wiped replica is repaired like a corrupt one (recovery_repair.h), and stores no entry before
+ * its flag is durable. A leader ignores its acknowledgements until an entry appended after its first response
+ * is committed. */
 #ifndef CONSENSUS_RECOVERY_UNINITIALIZED_H
 #define CONSENSUS_RECOVERY_UNINITIALIZED_H
 
@@ -12,14 +14,6 @@
 
 struct follower;
 struct raft_group;
-
-struct uninitialized {
-    /* True if the replica was empty or wiped when it was opened. Cleared once it has joined a new cluster or
-     * has been repaired. */
-    bool is_joining;
-    bool is_wiped;      /* Mirrors a flag in the journal. */
-    bool is_late_voter; /* The log began empty, without the first entry, although nothing was lost. */
-};
 
 /* Returns true if the node's journal knows another Raft group than this one. */
 bool uninitialized_node_has_other_groups(const struct raft_group *g);
@@ -35,7 +29,7 @@ bool uninitialized_rejects(struct raft_group *g, const struct message *message);
 /* Returns true if the commit index in this AppendEntries may be used to complete a repair. A wiped replica
  * accepts it only after the leader has proven that it still leads. */
 bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message);
-/* Clears the wiped state. Call it before the end of the repair is written to the journal. */
+/* Lets a refilling replica join. Call it before the end of the repair is written to the journal. */
 void uninitialized_note_repaired(struct raft_group *g);
 void uninitialized_advance(struct raft_group *g);
 

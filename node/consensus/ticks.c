@@ -68,7 +68,7 @@ static uint64_t follower_due_ms(const struct raft_group *g)
 /* Returns the time of the Raft group's next tick, or 0 if it needs a tick in every run. */
 static uint64_t due(struct raft_group *g)
 {
-    if (!g->running || g->life.failed_status != 0 || libraft_is_writing(g->libraft) ||
+    if (!raft_group_is_running(g) || raft_group_has_failed(g) || libraft_is_writing(g->libraft) ||
         raft_inbox_is_holding(&g->inbox))
         return 0;
     switch (libraft_state(g->libraft)) {

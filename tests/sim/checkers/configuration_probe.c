@@ -14,7 +14,7 @@ static struct probed_configuration summarize(const struct raft_configuration *c,
 
 bool probe_configuration(const struct raft_group *g, struct probed_configuration *c)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return false;
     const struct raft *r = &g->libraft->raft;
     uint64_t uncommitted = r->configuration_uncommitted_index;
@@ -25,7 +25,7 @@ bool probe_configuration(const struct raft_group *g, struct probed_configuration
 bool probe_configuration_at(const struct raft_group *g, uint64_t index, struct probed_configuration *c)
 {
     struct raft_configuration decoded;
-    const struct raft_entry *entry = g->running ? instance_entry(g->libraft, index) : NULL;
+    const struct raft_entry *entry = raft_group_is_running(g) ? instance_entry(g->libraft, index) : NULL;
     if (entry == NULL || entry->type != RAFT_CHANGE ||
         configuration_decode(entry->buf.base, entry->buf.len, &decoded) != 0)
         return false;

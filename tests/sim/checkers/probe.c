@@ -7,7 +7,8 @@
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc)
 {
     struct log_entry entry;
-    if (!g->running || index == g->libraft->stripped_index || !libraft_entry_at(g->libraft, index, &entry))
+    if (!raft_group_is_running(g) || index == g->libraft->stripped_index ||
+        !libraft_entry_at(g->libraft, index, &entry))
         return false;
     *term = entry.term;
     *crc = crc32c(0, entry.bytes.data, entry.bytes.size);
@@ -16,12 +17,12 @@ bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uin
 
 bool probe_is_corrupt(const struct raft_group *g)
 {
-    return g->repair.is_corrupt && !members_is_pair(g);
+    return raft_group_is_damaged(g) && !members_is_pair(g);
 }
 
 bool probe_needs_repair(const struct raft_group *g)
 {
-    return g->repair.is_corrupt;
+    return raft_group_is_damaged(g);
 }
 
 bool probe_is_in_doubt(const struct raft_group *g)
@@ -31,7 +32,7 @@ bool probe_is_in_doubt(const struct raft_group *g)
 
 bool probe_awaits_patch(const struct raft_group *g)
 {
-    return g->patching.stops_replica;
+    return raft_group_awaits_patch(g);
 }
 
 bool probe_has_reloaded(const struct raft_group *g)
@@ -51,12 +52,12 @@ uint64_t probe_patch_count(const struct consensus *c)
 
 bool probe_vote(const struct raft_group *g, struct probed_vote *v)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return false;
     *v = (struct probed_vote){.term = libraft_term(g->libraft),
                               .vote = libraft_voted_for(g->libraft),
                               .leads = libraft_state(g->libraft) == LIBRAFT_LEADER,
-                              .corrupt = g->repair.is_corrupt,
+                              .corrupt = raft_group_is_damaged(g),
                               .pending = journal_durable(g->consensus->options.journal) < g->hard_sequence};
     const struct raft_configuration *c = &g->libraft->raft.configuration;
     for (unsigned i = 0; i < c->n && v->leads; i++)
@@ -88,7 +89,7 @@ static void find_unstored_entry(const struct raft_group *g, struct probed_libraf
 
 bool probe_libraft(const struct raft_group *g, struct probed_libraft *core)
 {
-    if (!g->running)
+    if (!raft_group_is_running(g))
         return false;
     *core = (struct probed_libraft){
         .term = libraft_term(g->libraft),
@@ -96,7 +97,7 @@ bool probe_libraft(const struct raft_group *g, struct probed_libraft *core)
         .commit = libraft_commit_index(g->libraft),
         .leads = libraft_state(g->libraft) == LIBRAFT_LEADER,
         .campaigns = libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft),
-        .corrupt = g->repair.is_corrupt,
+        .corrupt = raft_group_is_damaged(g),
     };
     find_unstored_entry(g, core);
     return true;

@@ -65,7 +65,8 @@ void members_verifier_step(const struct members_verifier *v, struct test_cluster
 {
     for (unsigned i = 0; i < c->n; i++) {
         const struct test_group *t = &c->nodes[i].groups[0];
-        if (!c->nodes[i].up || !t->open || !t->group->running || libraft_is_writing(t->group->libraft))
+        if (!c->nodes[i].up || !t->open || !raft_group_is_running(t->group) ||
+            libraft_is_writing(t->group->libraft))
             continue;
         const char *problem = check_current(v, t->group->libraft);
         if (problem != NULL)

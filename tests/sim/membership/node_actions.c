@@ -107,7 +107,7 @@ static bool has_replacement(const struct cluster_operator *o)
  * stands for --drop-doubtful-writes, without its restart and its skipped offsets. */
 static void end_metadata_doubt(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
-    if (p != NULL || !doubt_exists(g) || g->repair.is_corrupt || raft_group_leader(g) != 0)
+    if (p != NULL || !doubt_exists(g) || raft_group_is_damaged(g) || raft_group_leader(g) != 0)
         return;
     operator_note(data, "doubts_ended", n->id);
     doubt_clear(g);

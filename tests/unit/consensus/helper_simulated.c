@@ -186,7 +186,7 @@ bool simulated_is_corrupt(const struct simulated *s, unsigned i)
     struct journal_group state;
     const struct test_group *t = &s->cluster.nodes[i].groups[0];
     journal_get(s->cluster.nodes[i].journal, 1, &state);
-    return state.corrupt || (t->open && t->group->patching.stops_replica);
+    return state.corrupt || (t->open && raft_group_awaits_patch(t->group));
 }
 
 struct awaited {

@@ -424,15 +424,20 @@ static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void *
     assert_int_equal(quiescence_message_decode(&r, &received), ERR_PROTOCOL);
 }
 
+static bool follower_is_repaired(void *data)
+{
+    (void)data;
+    return !raft_group_is_wiped(replica(follower));
+}
+
 /* The repair of a wiped replica ends after its last response, so the leader needs one more. */
 static void test_leader_with_wiped_follower_learns_of_repair(void **state)
 {
     (void)state;
-    replica(follower)->uninitialized.is_wiped = true;
+    replica_states_note_damage(&replica(follower)->states, INTEGRITY_WIPED);
     simulated_propose(&simulated, 1, 100);
-    run_ms(10 * TIMEOUT_MS);
+    assert_true(simulated_run_until(&simulated, PATIENCE_MS, follower_is_repaired, NULL));
     assert_false(raft_group_replica_is_ready(replica(leader), follower + 1));
-    replica(follower)->uninitialized.is_wiped = false;
     await_quiescence();
     assert_true(raft_group_replica_is_ready(replica(leader), follower + 1));
 }

@@ -38,7 +38,7 @@ static int set_up(void **state)
     consensus.options.node_id = 1;
     raft_peers_init(&consensus.peers, &(struct raft_peers_options){.env = &env});
     group.consensus = &consensus;
-    group.running = true;
+    group.states.activity.state = ACTIVITY_RUNNING;
     group.libraft = &instance;
     instance = (struct libraft){.group = &group, .consensus = &consensus, .env = &env};
     instance.raft.id = 1;

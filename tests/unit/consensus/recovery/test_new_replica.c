@@ -97,7 +97,7 @@ static void test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_cha
     simulated_crash(&simulated, 2);
     simulated_start(&simulated, 2);
     assert_true(simulated_run_until(&simulated, 500, is_open, late));
-    assert_false(late->groups[0].group->repair.is_corrupt);
+    assert_false(raft_group_is_damaged(late->groups[0].group));
 }
 
 int main(void)
