@@ -276,6 +276,12 @@ static void on_set_aside_closed(struct consensus *c)
 void consensus_close(struct consensus *c, void (*closed)(void *data), void *data)
 {
     ASSERT(list_empty(&c->groups));
+    /* Every Raft group has returned its share of the node's totals. */
+    ASSERT(c->ticks.count == 0 && c->elections.waiting_count == 0);
+    ASSERT(c->entry_bytes == 0 && c->unstored_bytes == 0 && c->ahead_bytes == 0);
+    ASSERT(c->snapshot_fetch_bytes == 0);
+    ASSERT(c->catchup_active == NULL && list_empty(&c->catchups_waiting));
+
     c->closing = true;
     c->closed = closed;
     c->closed_data = data;

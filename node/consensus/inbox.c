@@ -169,6 +169,7 @@ bool raft_inbox_deliver_held(struct raft_group *g)
     } else if (raft_inbox_is_holding(inbox) && !libraft_is_writing(g->libraft) && g->reload.from_index == 0) {
         message = dequeue(&inbox->held);
         inbox->held_count--;
+        ASSERT((inbox->held_count == 0) == list_empty(&inbox->held));
     } else {
         return false;
     }

@@ -113,6 +113,12 @@ static void append_barrier(struct raft_group *g)
 
 static void begin_term(struct raft_group *g)
 {
+    /* The previous term has failed its requests. */
+    ASSERT(g->proposals.batched_count == 0 && list_empty(&g->proposals.unstored) &&
+           list_empty(&g->proposals.stored));
+    ASSERT(list_empty(&g->reads.current) && list_empty(&g->reads.next));
+    ASSERT(g->change.state == CHANGE_NONE);
+
     g->consensus->counts.elections_won++;
     g->leader.term = libraft_term(g->libraft);
     g->leader.since_ms = env_now_ms(raft_group_env(g));
@@ -155,8 +161,17 @@ void leader_resign(struct raft_group *g)
     clear_term(&g->leader);
 }
 
+static void check_leader(const struct raft_leader *leader)
+{
+    ASSERT(!leader->is_ready || leader->has_applied_barrier);
+    ASSERT(!leader->has_applied_barrier || leader->barrier_index != 0);
+    ASSERT(leader->barrier_index == 0 || leader->term != 0);
+}
+
 bool leader_advance(struct raft_group *g)
 {
+    check_leader(&g->leader);
+
     bool leads = raft_group_leads(g);
     if (g->leader.term != 0 && (!leads || g->leader.term != libraft_term(g->libraft))) {
         step_down(g);

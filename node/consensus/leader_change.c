@@ -109,6 +109,8 @@ static void on_timer(struct env_timer *timer)
 
 static void request(struct raft_group *g, struct member_entry server)
 {
+    ASSERT(g->change.state == CHANGE_NONE); /* One change at a time. */
+
     g->change.state = CHANGE_REQUESTED;
     g->change.server = server;
     g->change.is_overdue = false;
@@ -155,6 +157,11 @@ static void append_change(struct raft_group *g)
                                         [SERVER_LEARNER] = "learner",
                                         [SERVER_VOTER] = "voter"};
     const struct member_entry server = g->change.server;
+    ASSERT(g->transfer.state == TRANSFER_NONE);
+    /* The entry must not take the index of a proposal. */
+    ASSERT(g->proposals.batched_count == 0 || change_reserves_index(&g->change));
+    ASSERT(server.node_id != g->consensus->options.node_id || is_sabotaged(g, SABOTAGE_LEADER_REMOVED));
+
     LOG(g->consensus->options.logger, server.role == SERVER_SPARE ? LOG_DEBUG : LOG_INFO, "changing a member",
         "group=%s member=%u role=%s index=%llu", g->name, server.node_id, roles[server.role],
         (unsigned long long)libraft_last_index(g->libraft) + 1);

@@ -24,6 +24,7 @@ static struct proposal *first_of(const struct list *queue)
 
 static void finish(struct raft_group *g, struct proposal *p, int status)
 {
+    ASSERT(g->proposals.inflight_bytes >= p->size);
     list_remove(&p->node);
     g->proposals.inflight_bytes -= p->size;
     p->cb(p, status);
@@ -60,6 +61,9 @@ static void fail_batched(struct raft_group *g)
 static struct slice take_batched(struct raft_group *g)
 {
     struct proposal *p = first_of(&g->proposals.batched);
+    const struct list *unstored = &g->proposals.unstored;
+    ASSERT(list_empty(unstored) || LIST_ITEM(list_last(unstored), struct proposal, node)->index < p->index);
+
     list_remove(&p->node);
     list_push(&g->proposals.unstored, &p->node);
     g->proposals.batched_count--;

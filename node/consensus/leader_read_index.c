@@ -56,6 +56,8 @@ static bool has_majority(const struct raft_group *g)
 
 static void start_round(struct raft_group *g)
 {
+    ASSERT(list_empty(&g->reads.current)); /* At most one round runs. */
+
     g->reads.round++;
     list_move(&g->reads.next, &g->reads.current);
     FOLLOWERS_FOREACH (f, &g->followers)

@@ -6,6 +6,8 @@
 static void finish(struct raft_group *g, int status)
 {
     void (*cb)(void *, int) = g->transfer.cb;
+    ASSERT(g->transfer.state != TRANSFER_NONE); /* The callback runs once. */
+
     g->transfer.state = TRANSFER_NONE;
     g->transfer.cb = NULL;
     env_timer_stop(raft_group_env(g), &g->transfer.timer);

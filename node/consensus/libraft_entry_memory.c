@@ -60,6 +60,7 @@ static bool is_worth_sweeping(const struct libraft *lr)
 
 void entry_memory_set(struct libraft *lr, uint64_t bytes)
 {
+    ASSERT(lr->consensus->entry_bytes >= lr->entry_bytes); /* It is the sum over all instances. */
     lr->consensus->entry_bytes += bytes - lr->entry_bytes;
     lr->entry_bytes = bytes;
     lr->consensus->needs_sweep |= is_worth_sweeping(lr);

@@ -112,6 +112,7 @@ void raft_outbox_flush(struct raft_group *g)
                                       .payload_count = f->n_payload};
         list_remove(&f->node);
         g->outbox.count--;
+        ASSERT((g->outbox.count == 0) == list_empty(&g->outbox.frames));
         send_frame(g->consensus, f->to, body);
         free(f->header);
         free(f);

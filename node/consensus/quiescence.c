@@ -43,6 +43,10 @@ static void send_to(struct raft_group *g, uint32_t node_id, enum quiescence_mess
 
 static void become_quiescent(struct raft_group *g)
 {
+    ASSERT(raft_group_is_running(g));
+    ASSERT(g->quiescence.term == libraft_term(g->libraft));
+    ASSERT(g->quiescence.index == libraft_last_index(g->libraft));
+
     g->quiescence.state = QUIESCENCE_QUIESCENT;
     g->consensus->counts.quiescences++;
     ticks_remove(&g->consensus->ticks, g);

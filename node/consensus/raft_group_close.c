@@ -28,6 +28,7 @@ void raft_group_stop(struct raft_group *g, enum replica_activity next)
 static void on_fail(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, life.fail_task);
+    ASSERT(!g->drive.is_active); /* The owner may close the replica from its callback. */
     if (raft_group_is_closing(g))
         return;
 
@@ -69,9 +70,24 @@ void raft_group_reject_entry(struct raft_group *g, uint64_t index, int status)
 
 /* ---- closing ---- */
 
+/* Asserts that every request has had its callback, and that no message or transfer of entries remains. */
+static void check_is_drained(const struct raft_group *g)
+{
+    ASSERT(!raft_group_is_running(g));
+    ASSERT(g->proposals.batched_count == 0 && g->proposals.inflight_bytes == 0);
+    ASSERT(list_empty(&g->proposals.unstored) && list_empty(&g->proposals.stored));
+    ASSERT(list_empty(&g->reads.current) && list_empty(&g->reads.next));
+    ASSERT(g->transfer.state == TRANSFER_NONE && g->change.state == CHANGE_NONE);
+    ASSERT(list_empty(&g->inbox.held) && list_empty(&g->inbox.held_results));
+    ASSERT(list_empty(&g->outbox.frames));
+    ASSERT(g->catchup == NULL && g->patching.fetch == NULL && g->large_snapshots.fetch == NULL);
+}
+
 void raft_group_free(struct raft_group *g)
 {
     struct consensus *c = g->consensus;
+    check_is_drained(g);
+
     id_map_remove(&c->groups_by_id, g->id);
     ticks_remove(&c->ticks, g);
     list_remove(&g->node);

@@ -19,8 +19,15 @@ void ticks_add(struct ticks *t, struct raft_group *g)
     t->ticks[g->tick.position] = (struct tick){0, g};
 }
 
+static bool is_scheduled(const struct ticks *t, const struct raft_group *g)
+{
+    return g->tick.position < t->count && t->ticks[g->tick.position].group == g;
+}
+
 void ticks_remove(struct ticks *t, struct raft_group *g)
 {
+    ASSERT(is_scheduled(t, g));
+
     struct tick *last = &t->ticks[--t->count];
     t->ticks[g->tick.position] = *last;
     last->group->tick.position = g->tick.position;
@@ -29,6 +36,7 @@ void ticks_remove(struct ticks *t, struct raft_group *g)
 void ticks_expedite(struct ticks *t, struct raft_group *g)
 {
     quiescence_wake(g);
+    ASSERT(is_scheduled(t, g));
     t->ticks[g->tick.position].due_ms = 0;
 }
 
@@ -107,6 +115,7 @@ void ticks_run(struct ticks *t, uint64_t now_ms)
         if (i > t->count || now_ms < t->ticks[i - 1].due_ms || postpone(&t->ticks[i - 1], now_ms))
             continue;
         struct raft_group *g = t->ticks[i - 1].group;
+        ASSERT(!raft_group_is_quiescent(g));
         raft_group_tick(g);
         if (i <= t->count && t->ticks[i - 1].group == g)
             t->ticks[i - 1].due_ms = max_u64(due(g), earliest_ms(g->consensus, now_ms));

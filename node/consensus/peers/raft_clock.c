@@ -1,5 +1,6 @@
 /* Keeps the time of the Raft groups, and chooses the slowdown. */
 #include "node/consensus/peers/raft_clock.h"
+#include "node/base/assert.h"
 #include "node/consensus/peers/raft_peers.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"
@@ -81,5 +82,7 @@ void raft_clock_tick(struct raft_peers *peers, size_t group_count, size_t awake_
         LOG_LIMITED(&peers->log_limit, env_now_ms(peers->options.env), "slowdown", peers->options.logger,
                     LOG_WARN, "lengthening the Raft timeouts because messages are delayed",
                     "delay_ms=%llu awake=%zu", (unsigned long long)delay_ms, awake_count);
+
+    ASSERT(slowdown >= 1 && slowdown <= RAFT_CLOCK_SLOWDOWN_MAX);
     clock->slowdown = slowdown;
 }
