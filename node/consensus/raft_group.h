@@ -76,7 +76,7 @@ struct raft_group_callbacks {
     void (*members_changed)(void *data);
     /* Reports that the replica has stopped and that its log accepts no more writes. The owner should raise an
      * alarm or reopen the replica (raft_group_may_reopen). */
-    void (*failed)(void *data, int status, const char *message);
+    void (*failed)(void *data, const struct error *error);
 };
 
 /* The status of a replica that has stopped because its committed entries conflict with a leader's. The
@@ -133,17 +133,18 @@ struct raft_group_options {
     void *data;
 };
 
-/* Recovers the log and starts libraft. Returns an error, or 0 and later calls `cb` with 0 or an error. If
- * `cb` reports an error, the caller must still close the group. Messages that arrive before the replica has
- * started are dropped. */
+/* Recovers the log and starts libraft. Returns an error, or 0 and later calls `cb`, whose `error` is NULL on
+ * success. If `cb` reports an error, the caller must still close the group. Messages that arrive before the
+ * replica has started are dropped. */
 int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
-                    void (*cb)(void *data, struct raft_group *group, int status, const char *message));
+                    void (*cb)(void *data, struct raft_group *group, const struct error *error));
 /* Fails pending proposals (their outcome is unknown) and reads, closes the log, and then calls `closed`. */
 void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data);
 
 /* Stops the replica; the `failed` callback follows later. The state machine may call this from `apply`, and
- * must then ignore the entries that are still passed to it. No further snapshot is taken. */
-void raft_group_fail(struct raft_group *g, int status, const char *message);
+ * must then ignore the entries that are still passed to it. No further snapshot is taken. Only the first
+ * failure counts. The arguments are those of error_set. */
+ERROR_FORMAT(3) void raft_group_fail(struct raft_group *g, int status, const char *format, ...);
 /* Stops the replica at a committed entry that it cannot apply, because skipping the entry would make its
  * state diverge. `status` is ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION for an entry of a later version. With
  * the latter, no further entry is applied, and the replica is not reopened. */

@@ -1,7 +1,6 @@
 /* Stopping a replica, because it has failed or is being closed. */
 #include "node/consensus/raft_group_internal.h"
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 void raft_group_stop(struct raft_group *g, enum replica_activity next)
@@ -37,35 +36,32 @@ static void on_fail(struct env_task *task)
     if (g->callbacks->role_changed)
         g->callbacks->role_changed(g->data, RAFT_GROUP_FAILED, g->drive.reported.term, false);
     if (g->callbacks->failed)
-        g->callbacks->failed(g->data, g->life.failed_status, g->life.failed_message);
+        g->callbacks->failed(g->data, g->life.failure);
 }
 
-void raft_group_set_failure(struct raft_group *g, int status, const char *message)
-{
-    char *copy = memory_strdup(message);
-    free(g->life.failed_message);
-    g->life.failed_message = copy;
-    g->life.failed_status = status;
-}
-
-void raft_group_fail(struct raft_group *g, int status, const char *message)
+void raft_group_fail(struct raft_group *g, int status, const char *format, ...)
 {
     if (raft_group_has_failed(g))
         return;
+
+    struct error error;
+    va_list arguments;
+    va_start(arguments, format);
+    error_vset(&error, status != 0 ? status : ERR_UNKNOWN, format, arguments);
+    va_end(arguments);
+    g->life.failure = error_clone(&error);
+
     char quoted[300];
-    raft_group_set_failure(g, status != 0 ? status : ERR_UNKNOWN, message);
     LOG(g->consensus->options.logger, LOG_ERROR, "replica stopped", "group=%s cause=%s reason=%s", g->name,
-        error_name(status), logger_quote(quoted, sizeof quoted, message));
+        error_name(status), logger_quote(quoted, sizeof quoted, error_describe(&error)));
     env_defer(raft_group_env(g), &g->life.fail_task, on_fail);
 }
 
 void raft_group_reject_entry(struct raft_group *g, uint64_t index, int status)
 {
-    char message[128];
-    snprintf(message, sizeof message, "the committed entry %" PRIu64 " %s", index,
-             status == ERR_UNSUPPORTED_VERSION ? "needs a later version of Flotilla; upgrade this node"
-                                               : "is malformed, or does not fit the replica's state");
-    raft_group_fail(g, status, message);
+    raft_group_fail(g, status, "the committed entry %" PRIu64 " %s", index,
+                    status == ERR_UNSUPPORTED_VERSION ? "needs a later version of Flotilla; upgrade this node"
+                                                      : "is malformed, or does not fit the replica's state");
 }
 
 /* ---- closing ---- */
@@ -104,7 +100,7 @@ void raft_group_free(struct raft_group *g)
     members_close(&g->members);
     free(g->name);
     free(g->life.directory);
-    free(g->life.failed_message);
+    free(g->life.failure);
     free(g);
 }
 

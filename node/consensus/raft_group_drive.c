@@ -68,10 +68,7 @@ static bool reload_when_idle(struct raft_group *g)
         log_reset(g->log, 1, 0, 0);
     else if (from <= log_last_index(g->log))
         log_truncate_suffix(g->log, from);
-    char message[256] = "";
-    int rv = raft_group_start(g, message, sizeof message);
-    if (rv != 0)
-        raft_group_fail(g, rv, message);
+    (void)raft_group_restart(g);
     return true;
 }
 
@@ -85,7 +82,7 @@ static bool step(struct raft_group *g)
         return false;
     if (libraft_state(lr) == LIBRAFT_UNAVAILABLE) {
         const char *reason = libraft_error(lr);
-        raft_group_fail(g, ERR_UNKNOWN,
+        raft_group_fail(g, ERR_UNKNOWN, "%s",
                         reason[0] ? reason : "a leader contradicts this replica's committed entries");
         return false;
     }

@@ -117,7 +117,7 @@ static inline bool raft_group_is_closing(const struct raft_group *g)
 
 static inline bool raft_group_has_failed(const struct raft_group *g)
 {
-    return g->life.failed_status != 0;
+    return g->life.failure != NULL;
 }
 
 /* Returns true while libraft is started. A failure stops it only at the end of the loop iteration. */

@@ -19,16 +19,15 @@ struct lifecycle {
 
     struct log_open_req open_req;
     struct log_append_req bootstrap_req;
-    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, const struct error *error);
 
     bool close_clean; /* The argument `clean` of raft_group_close. */
     struct env_task close_task;
     void (*closed)(void *data);
     void *closed_data;
 
-    int failed_status; /* 0 unless the replica has failed. */
+    struct error *failure; /* NULL unless the replica has failed. */
     struct env_task fail_task;
-    char *failed_message; /* NULL until the first failure. */
 };
 
 #define RELOAD_KEEPS_ENTRIES UINT64_MAX /* A `from_index` beyond the end of every log. */
@@ -42,13 +41,14 @@ struct reload {
     unsigned count;      /* Number of reloads since the replica was opened. */
 };
 
-/* Starts libraft from the state on disk. Returns 0, or an error and its description in `message`. */
-int raft_group_start(struct raft_group *g, char *message, size_t message_size);
+/* Starts libraft from the state on disk. Returns 0 or an error, after which the replica is stopped. */
+int raft_group_start(struct raft_group *g, struct error *error);
+/* Starts libraft after a reload or a takeover. Returns false, and fails the replica, if that is impossible.
+ */
+bool raft_group_restart(struct raft_group *g);
 /* Enters the state `next`, fails all pending requests and closes libraft. Has no effect unless it is running.
  */
 void raft_group_stop(struct raft_group *g, enum replica_activity next);
-/* Records the reason for a failure, without reporting it. */
-void raft_group_set_failure(struct raft_group *g, int status, const char *message);
 /* Stops the replica and closes its log. The replica must be in LIFECYCLE_CLOSING. */
 void raft_group_close_now(struct raft_group *g);
 /* Frees a group whose log is not open. */

@@ -2,7 +2,6 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +21,7 @@ static void raise_term_to_floor(struct raft_group *g)
         raft_group_await_record(g, journal_put_hard_state(journal, g->id, leader_term_floor(g), 0));
 }
 
-int raft_group_start(struct raft_group *g, char *message, size_t message_size)
+int raft_group_start(struct raft_group *g, struct error *error)
 {
     struct journal_group state;
     raise_term_to_floor(g);
@@ -39,38 +38,57 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
         contradiction_load_commit(g);
         return 0;
     }
+
     const char *reason = libraft_error(g->libraft);
-    if (g->life.failed_status == ERR_UNSUPPORTED_VERSION)
+    if (raft_group_failure(g, NULL) == ERR_UNSUPPORTED_VERSION)
         rv = raft_group_failure(g, &reason);
+    error_set(error, rv, "can't load the replica of %s: %s", g->name, reason);
     if (rv == ERR_CORRUPT)
-        snprintf(message, message_size,
-                 "can't load the replica of %s: %s; to rebuild it from its leader, move %s away", g->name,
-                 reason, g->life.directory);
-    else
-        snprintf(message, message_size, "can't load the replica of %s: %s", g->name, reason);
+        error_append(error, "; to rebuild it from its leader, move %s away", g->life.directory);
+
     raft_group_stop(g, ACTIVITY_STOPPED);
     return rv;
 }
 
-static void finish_open(struct raft_group *g, int status, const char *message)
+bool raft_group_restart(struct raft_group *g)
 {
-    if (status == ERR_NO_SPACE)
-        deleted_range_note_lack_of_space(g);
-    if (status != 0) {
-        /* The open callback reports the failure instead. */
+    struct error error;
+    if (raft_group_start(g, &error) == 0)
+        return true;
+
+    raft_group_fail(g, error.code, "%s", error_describe(&error));
+    return false;
+}
+
+/* Ends the opening, and calls the owner. `error` is NULL on success. */
+static void finish_open(struct raft_group *g, const struct error *error)
+{
+    if (error != NULL) {
+        if (error->code == ERR_NO_SPACE)
+            deleted_range_note_lack_of_space(g);
+
+        /* The open callback reports this error in place of any earlier failure. */
         env_task_stop(raft_group_env(g), &g->life.fail_task);
-        raft_group_set_failure(g, status, message);
+        free(g->life.failure);
+        g->life.failure = error_clone(error);
     }
-    if (status != 0 || raft_group_is_damaged(g) || log_last_index(g->log) > FIRST_INDEX)
+    if (error != NULL || raft_group_is_damaged(g) || log_last_index(g->log) > FIRST_INDEX)
         set_aside_watch(g);
 
     const bool close_waits = sm_is(&g->states.lifecycle, LIFECYCLE_OPEN_CANCELED);
     sm_move(&g->states.lifecycle, close_waits ? LIFECYCLE_CLOSING : LIFECYCLE_OPEN);
-    g->life.opened(g->data, g, status, message);
+    g->life.opened(g->data, g, error);
     if (close_waits)
         raft_group_close_now(g);
     else if (!raft_group_is_closing(g))
         raft_group_advance(g);
+}
+
+static void fail_open(struct raft_group *g, int status, const char *message)
+{
+    struct error error;
+    error_set(&error, status, "%s", message);
+    finish_open(g, &error);
 }
 
 /* Leaves the replica stopped if it needs the entries in a hole to start. Returns false if it does not. */
@@ -81,25 +99,25 @@ static bool await_patch(struct raft_group *g, const struct log_recovery *recover
         return false;
     patch_stop_replica(g, recovery);
     if (only_replica_awaits_operator(g, index))
-        finish_open(g, ERR_CORRUPT, only_voter_advice);
+        fail_open(g, ERR_CORRUPT, only_voter_advice);
     else
-        finish_open(g, 0, "");
+        finish_open(g, NULL);
     return true;
 }
 
 static void start_replica(struct raft_group *g)
 {
-    char message[256] = "";
+    struct error error;
     if (raft_group_is_closing(g)) {
-        finish_open(g, ERR_CANCELED, "closed while opening");
+        fail_open(g, ERR_CANCELED, "closed while opening");
         return;
     }
-    int rv = raft_group_start(g, message, sizeof message);
+    int rv = raft_group_start(g, &error);
     if (rv == ERR_CORRUPT && !raft_group_has_failed(g) && await_patch(g, NULL))
         return;
     if (rv == 0)
         election_campaign_if_preferred(g);
-    finish_open(g, rv, message);
+    finish_open(g, rv != 0 ? &error : NULL);
 }
 
 static void on_bootstrapped(struct log_append_req *req, int status)
@@ -107,19 +125,23 @@ static void on_bootstrapped(struct log_append_req *req, int status)
     struct raft_group *g = container_of(req, struct raft_group, life.bootstrap_req);
     if (!raft_group_is_opening(g))
         return;
-    if (status != 0)
+
+    if (status != 0) {
         raft_group_stop(g, ACTIVITY_STOPPED);
-    finish_open(g, status, "can't write the replica's first entry");
+        fail_open(g, status, "can't write the replica's first entry");
+    } else {
+        finish_open(g, NULL);
+    }
 }
 
 /* Starts libraft without waiting for the first entry to be durable. If a power failure loses that entry, the
  * replica recreates it, and no later entry can become durable before it. */
 static void start_new_replica(struct raft_group *g)
 {
-    char message[256] = "";
-    int rv = raft_group_start(g, message, sizeof message);
+    struct error error;
+    int rv = raft_group_start(g, &error);
     if (rv != 0)
-        finish_open(g, rv, message);
+        finish_open(g, &error);
     else
         election_campaign_if_preferred(g);
 }
@@ -200,7 +222,7 @@ void raft_group_open_log(struct raft_group *g)
 {
     int rv = open_log(g);
     if (rv != 0)
-        finish_open(g, rv, "can't open the replica's log again");
+        fail_open(g, rv, "can't open the replica's log again");
 }
 
 struct reopening {
@@ -232,7 +254,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     struct raft_group *g = container_of(req, struct raft_group, life.open_req);
     struct journal_group state;
     if (status != 0) {
-        finish_open(g, status, error_describe(recovery->error));
+        fail_open(g, status, error_describe(recovery->error));
         return;
     }
     g->log = log;
@@ -248,7 +270,7 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     note_recovery(g, recovery, &state);
     doubt_note_opened(g);
     if (!only_replica_check_state(g)) {
-        finish_open(g, ERR_CORRUPT, only_voter_advice);
+        fail_open(g, ERR_CORRUPT, only_voter_advice);
         return;
     }
     check_journal(g, &state);
@@ -350,7 +372,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
 }
 
 int raft_group_open(struct consensus *c, const struct raft_group_options *o, struct raft_group **group,
-                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
+                    void (*cb)(void *data, struct raft_group *group, const struct error *error))
 {
     if (consensus_group(c, o->raft_group_id))
         return ERR_EXISTS;

@@ -195,12 +195,16 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
 
 int raft_group_failure(const struct raft_group *g, const char **message)
 {
-    const char *obstacle = raft_group_awaits_patch(g)
-                               ? "its log is corrupt, and waits for an intact copy or an accepted loss"
-                               : "";
+    const struct error *failure = g->life.failure;
+    const char *reason = "";
+    if (failure != NULL)
+        reason = error_describe(failure);
+    else if (raft_group_awaits_patch(g))
+        reason = "its log is corrupt, and waits for an intact copy or an accepted loss";
+
     if (message != NULL)
-        *message = g->life.failed_message != NULL ? g->life.failed_message : obstacle;
-    return g->life.failed_status;
+        *message = reason;
+    return failure != NULL ? failure->code : 0;
 }
 
 /* libraft takes a requested snapshot only when it applies an entry, and not while it stores another one. */

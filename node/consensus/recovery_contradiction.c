@@ -2,7 +2,6 @@
 #include "node/consensus/recovery_contradiction.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
-#include <stdio.h>
 
 /* ---- the commit index, across restarts ---- */
 
@@ -108,15 +107,15 @@ static uint64_t find_in_append(const struct raft_group *g, const struct message 
  * replica. */
 static void note_contradiction(struct raft_group *g, uint64_t leader, uint64_t index)
 {
-    char reason[200];
     if (!streak_is_confirmed(g, &g->contradiction.streak))
         return;
-    snprintf(reason, sizeof reason,
-             "the log of leader %llu differs from this replica's at index %llu (committed here: %llu)",
-             (unsigned long long)leader, (unsigned long long)index, (unsigned long long)known_commit(g));
+
     g->survey.mark = JOURNAL_MARK_CONTRADICTED;
     journal_put_mark(g->consensus->options.journal, g->id, g->survey.mark);
-    raft_group_fail(g, RAFT_GROUP_CONTRADICTED, reason);
+    raft_group_fail(g, RAFT_GROUP_CONTRADICTED,
+                    "the log of leader %llu differs from this replica's at index %llu (committed here: %llu)",
+                    (unsigned long long)leader, (unsigned long long)index,
+                    (unsigned long long)known_commit(g));
 }
 
 static bool is_enabled(const struct raft_group *g)

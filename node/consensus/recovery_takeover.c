@@ -84,14 +84,11 @@ void raft_group_each_unapplied(const struct raft_group *g,
 static void on_appended(struct log_append_req *req, int status)
 {
     struct raft_group *g = req->data;
-    char message[256] = "";
     free(req);
     if (status != 0 || raft_group_is_closing(g) || raft_group_has_failed(g))
         return; /* The log reports its own failure. */
-    int rv = raft_group_start(g, message, sizeof message);
-    if (rv != 0)
-        raft_group_fail(g, rv, message);
-    else
+
+    if (raft_group_restart(g))
         members_report(g);
     raft_group_advance(g);
 }

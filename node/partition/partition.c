@@ -300,8 +300,9 @@ static uint64_t on_term_floor(void *data)
     return loss_term_floor(p->floor.offset);
 }
 
-static void on_failed(void *data, int status, const char *message)
+static void on_failed(void *data, const struct error *error)
 {
+    const int status = error->code;
     struct partition *p = data;
     char quoted[320];
     const char *summary = "the replica stopped permanently: repair its disk and restart the node";
@@ -321,7 +322,7 @@ static void on_failed(void *data, int status, const char *message)
         summary =
             "disk full during a sync of the replica's log: it will be reopened until space is available";
     LOG(p->broker->options.logger, LOG_ERROR, summary, "group=%s error=%s reason=%s", p->name,
-        error_name(status), logger_quote(quoted, sizeof quoted, message));
+        error_name(status), logger_quote(quoted, sizeof quoted, error_describe(error)));
     wake_later(p);
     if (raft_group_may_reopen(status))
         cluster_replica_failed(p->broker->cluster, p->raft_group_id);
@@ -426,8 +427,9 @@ void partition_destroy(struct partition *p)
     free(p);
 }
 
-static void on_opened(void *data, struct raft_group *group, int status, const char *message)
+static void on_opened(void *data, struct raft_group *group, const struct error *error)
 {
+    const int status = error != NULL ? error->code : 0;
     struct partition *p = data;
     (void)group;
     if (status == 0) {
@@ -438,7 +440,7 @@ static void on_opened(void *data, struct raft_group *group, int status, const ch
     } else {
         char quoted[320];
         LOG(p->broker->options.logger, LOG_ERROR, "cannot open a replica", "group=%s error=%s reason=%s",
-            p->name, error_name(status), logger_quote(quoted, sizeof quoted, message != NULL ? message : ""));
+            p->name, error_name(status), logger_quote(quoted, sizeof quoted, error_describe(error)));
     }
     p->opened(p, status);
 }

@@ -236,7 +236,7 @@ void fake_world_join(struct fake_world *w)
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status)
 {
     struct raft_group *g = fake_node(w, node_id)->metadata_log;
-    g->callbacks->failed(g->data, status, "injected by the test");
+    g->callbacks->failed(g->data, &(struct error){.code = status, .message = "injected by the test"});
 }
 
 /* ---- Raft groups ---- */
@@ -275,21 +275,21 @@ void fake_group_destroy(struct raft_group *g)
 static void on_opened(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, task);
-    void (*opened)(void *data, struct raft_group *group, int status, const char *message) = g->opened;
+    void (*opened)(void *data, struct raft_group *group, const struct error *error) = g->opened;
     g->opened = NULL;
     if (g->world->fail_opens > 0) {
         g->world->fail_opens--;
-        opened(g->data, g, ERR_NO_SPACE, "injected by the test");
+        opened(g->data, g, &(struct error){.code = ERR_NO_SPACE, .message = "injected by the test"});
         return;
     }
     assert_int_equal(g->callbacks->restore(g->data, NULL, 0, 0), 0);
-    opened(g->data, g, 0, "");
+    opened(g->data, g, NULL);
     fake_world_commit(g->world);
     notify_metadata_roles(g->world);
 }
 
 int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
-                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
+                    void (*cb)(void *data, struct raft_group *group, const struct error *error))
 {
     struct partition_meta partition = {.raft_group_id = options->raft_group_id,
                                        .replica_count = options->replica_count};
@@ -683,10 +683,10 @@ bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)
     return false;
 }
 
-void raft_group_fail(struct raft_group *g, int status, const char *message)
+void raft_group_fail(struct raft_group *g, int status, const char *format, ...)
 {
     (void)g;
-    fail_msg("%s: %s", error_name(status), message);
+    fail_msg("%s: %s", error_name(status), format);
 }
 
 /* ---- recovery from a lost majority, which tests/unit/app/test_recover.c tests with real nodes ---- */

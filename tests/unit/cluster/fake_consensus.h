@@ -30,7 +30,7 @@ struct raft_group {
     const struct raft_group_callbacks *callbacks;
     void *data;
     struct env_task task;
-    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, const struct error *error);
     void (*closed)(void *data);
     void *closed_data;
     struct env_task transfer_task;

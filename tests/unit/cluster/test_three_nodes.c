@@ -88,10 +88,10 @@ static int ignore_restore(void *data, const void *state, size_t size, int64_t ne
     return 0;
 }
 
-static void fail_test(void *data, int status, const char *message)
+static void fail_test(void *data, const struct error *error)
 {
     (void)data;
-    fail_msg("a replica failed: %s %s", error_name(status), message);
+    fail_msg("a replica failed: %s %s", error_name(error->code), error_describe(error));
 }
 
 static const struct raft_group_callbacks raft_group_callbacks = {
@@ -123,14 +123,13 @@ static struct running *free_slot(struct test_node *n)
     return NULL;
 }
 
-static void on_group_open(void *data, struct raft_group *group, int status, const char *message)
+static void on_group_open(void *data, struct raft_group *group, const struct error *error)
 {
     struct running *r = data;
     (void)group;
-    (void)message;
-    assert_int_equal(status, 0);
+    assert_null(error);
     r->is_open = true;
-    cluster_replica_started(r->node->cluster, r->raft_group_id, status);
+    cluster_replica_started(r->node->cluster, r->raft_group_id, 0);
 }
 
 static void replica_start(void *data, const struct topic_meta *topic, const struct partition_meta *partition,

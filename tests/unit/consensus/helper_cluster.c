@@ -146,11 +146,10 @@ static void on_joined(void *data)
     t->joined_at = t->applied;
 }
 
-static void on_failed(void *data, int status, const char *message)
+static void on_failed(void *data, const struct error *error)
 {
     struct test_group *t = data;
-    (void)message;
-    if (status == RAFT_GROUP_PATCHED && t->open)
+    if (error->code == RAFT_GROUP_PATCHED && t->open)
         node_reopen_group(t->node, t->number);
     else
         t->failed = true;
@@ -239,11 +238,11 @@ void cluster_close(struct test_cluster *c)
         abort();
 }
 
-static void on_open(void *data, struct raft_group *group, int status, const char *message)
+static void on_open(void *data, struct raft_group *group, const struct error *error)
 {
     struct test_group *t = data;
-    if (status != 0) {
-        fprintf(stderr, "node %u: open failed: %s\n", t->node->id, message);
+    if (error != NULL) {
+        fprintf(stderr, "node %u: open failed: %s\n", t->node->id, error_describe(error));
         t->failed = true;
         return;
     }

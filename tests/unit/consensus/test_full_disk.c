@@ -63,7 +63,7 @@ static void fall_behind(void)
     fill_disk((uint64_t)BATCHES * PAYLOAD / 2);
     assert_true(simulated_run_until(&simulated, 20000, is_full, NULL));
     assert_non_null(group()->catchup);
-    assert_int_equal(group()->life.failed_status, 0);
+    assert_int_equal(raft_group_failure(group(), NULL), 0);
 }
 
 static void check_recovery(void)

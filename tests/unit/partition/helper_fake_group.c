@@ -35,11 +35,12 @@ static void on_open(struct env_task *task)
         g->callbacks->restore(g->data, NULL, 0, 0);
         g->open = true;
     }
-    g->opened(g->data, (struct raft_group *)g, g->open_status, "injected by the test");
+    const struct error error = {.code = g->open_status, .message = "injected by the test"};
+    g->opened(g->data, (struct raft_group *)g, error.code != 0 ? &error : NULL);
 }
 
 int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
-                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
+                    void (*cb)(void *data, struct raft_group *group, const struct error *error))
 {
     struct fixture *f = (struct fixture *)c;
     if (f->cluster.open_status != 0)
@@ -312,9 +313,9 @@ int raft_group_failure(const struct raft_group *g, const char **message)
     return of_group(g)->failed_status;
 }
 
-void raft_group_fail(struct raft_group *group, int status, const char *message)
+void raft_group_fail(struct raft_group *group, int status, const char *format, ...)
 {
-    (void)message;
+    (void)format;
     of_group(group)->failed_status = status;
     of_group(group)->ready = false;
 }
@@ -322,7 +323,7 @@ void raft_group_fail(struct raft_group *group, int status, const char *message)
 void raft_group_reject_entry(struct raft_group *group, uint64_t index, int status)
 {
     (void)index;
-    raft_group_fail(group, status, "");
+    raft_group_fail(group, status, "a rejected entry");
 }
 
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,

@@ -60,7 +60,7 @@ struct fake_group {
     int64_t retention_oldest_ms;
     uint64_t configured_segment_bytes;
 
-    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, const struct error *error);
     int open_status;
     struct env_task open_task;
     void (*closed)(void *data);

@@ -149,11 +149,13 @@ static void test_only_recoverable_failures_trigger_reopen(void **state)
 {
     struct fixture *f = *state;
     start_and_open(f);
-    f->group->callbacks->failed(f->group->data, ERR_IO, "the disk");
+    f->group->callbacks->failed(f->group->data, &(struct error){.code = ERR_IO, .message = "the disk"});
     assert_int_equal(f->cluster.failed, 0);
-    f->group->callbacks->failed(f->group->data, ERR_CORRUPT, "a flipped bit");
+    f->group->callbacks->failed(f->group->data,
+                                &(struct error){.code = ERR_CORRUPT, .message = "a flipped bit"});
     assert_int_equal(f->cluster.failed, 1);
-    f->group->callbacks->failed(f->group->data, ERR_NO_SPACE, "disk full during a sync");
+    f->group->callbacks->failed(f->group->data,
+                                &(struct error){.code = ERR_NO_SPACE, .message = "disk full during a sync"});
     assert_int_equal(f->cluster.failed, 2);
 }
 

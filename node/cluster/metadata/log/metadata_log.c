@@ -83,14 +83,12 @@ static struct metadata *create_metadata(struct env *env)
  * metadata diverge permanently. */
 static void stop_at_unknown_entry(struct metadata_log *g, uint64_t index, int error)
 {
-    char message[200];
-    (void)snprintf(message, sizeof message,
-                   "entry %" PRIu64 " %s: this flotillad supports feature levels up to %" PRIu32, index,
-                   error == ERR_UNSUPPORTED_VERSION ? "is an unknown command or has an unknown field"
-                                                    : "cannot be decoded",
-                   env_max_feature_level(g->options.env));
     g->has_unknown_entry = true;
-    raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION, message);
+    raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION,
+                    "entry %" PRIu64 " %s: this flotillad supports feature levels up to %" PRIu32, index,
+                    error == ERR_UNSUPPORTED_VERSION ? "is an unknown command or has an unknown field"
+                                                     : "cannot be decoded",
+                    env_max_feature_level(g->options.env));
 }
 
 static void apply_command(struct metadata_log *g, uint64_t index, const struct batch_header *header,
@@ -208,8 +206,9 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
 
 static void on_timer(struct env_timer *timer);
 
-static void on_failed(void *data, int status, const char *message)
+static void on_failed(void *data, const struct error *error)
 {
+    const int status = error->code;
     struct metadata_log *g = data;
     char quoted[256];
     bool will_reopen = raft_group_may_reopen(status);
@@ -226,7 +225,7 @@ static void on_failed(void *data, int status, const char *message)
               "the "
               "other nodes run"
             : "the metadata replica of this node failed: repair its disk and restart the node",
-        "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
+        "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, error_describe(error)));
     if (status == RAFT_GROUP_PATCHED) {
         g->retry.failures = 0;
     }
@@ -249,28 +248,29 @@ static const struct raft_group_callbacks raft_group_callbacks = {
 
 /* ---- opening and closing ---- */
 
-static void on_reopened(void *data, struct raft_group *group, int status, const char *message);
+static void on_reopened(void *data, struct raft_group *group, const struct error *error);
 
 /* Completes the first open. If the disk is full, the node starts anyway and retries in the background, so
  * that the operator can query it for the problem. */
-static void on_opened(void *data, struct raft_group *group, int status, const char *message)
+static void on_opened(void *data, struct raft_group *group, const struct error *error)
 {
+    int status = error != NULL ? error->code : 0;
     struct metadata_log *g = data;
     if (status == ERR_NO_SPACE) {
         g->has_failed = true;
         g->failure = status;
         g->group = NULL;
         g->reopened = group;
-        on_reopened(g, group, status, message);
+        on_reopened(g, group, error);
         status = 0;
     } else {
         retry_note_success(&g->retry, env_now_ns(g->options.env));
     }
-    g->opened(g->options.data, status, message);
+    g->opened(g->options.data, status, error != NULL ? error_describe(error) : "");
 }
 
 static int open_group(struct metadata_log *g, struct raft_group **group,
-                      void (*opened)(void *data, struct raft_group *group, int status, const char *message))
+                      void (*opened)(void *data, struct raft_group *group, const struct error *error))
 {
     char directory[4096];
     data_dir_group_path(g->options.data_dir, METADATA_GROUP_ID, directory, sizeof directory);
@@ -304,7 +304,9 @@ static int open_group(struct metadata_log *g, struct raft_group **group,
 static void on_contradicted_at_start(struct env_timer *timer)
 {
     struct metadata_log *g = container_of(timer, struct metadata_log, timer);
-    on_failed(g, RAFT_GROUP_CONTRADICTED, "the replica was stopped in an earlier run");
+    struct error error;
+    error_set(&error, RAFT_GROUP_CONTRADICTED, "the replica was stopped in an earlier run");
+    on_failed(g, &error);
     g->opened(g->options.data, 0, "");
 }
 
@@ -434,16 +436,17 @@ static void close_to_reopen(struct metadata_log *g)
     raft_group_close(group, false, on_closed_to_reopen, g);
 }
 
-static void on_reopened(void *data, struct raft_group *group, int status, const char *message)
+static void on_reopened(void *data, struct raft_group *group, const struct error *error)
 {
     struct metadata_log *g = data;
     char quoted[256];
     if (!g->is_open) {
         return; /* The metadata log is being closed. */
     }
-    if (status != 0) {
+    if (error != NULL) {
         LOG(g->options.logger, LOG_ERROR, "cannot open the metadata replica, will try again",
-            "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
+            "error=%s reason=%s", error_name(error->code),
+            logger_quote(quoted, sizeof quoted, error_describe(error)));
         g->reopening = REOPEN_FAILED;
         env_timer_start(g->options.env, &g->timer, 0, on_timer);
         return;
