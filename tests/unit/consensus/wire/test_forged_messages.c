@@ -207,8 +207,15 @@ static bool rejects_entry(uint64_t entry_term, unsigned kind, struct slice bytes
 
 static struct slice encoded_voters(uint32_t third)
 {
-    const uint32_t ids[] = {1, 2, third};
-    return configuration_encode_voters(ids, NODES);
+    /* After the format and the count, each server has an id, an address of one digit, and a role. */
+    enum { THIRD_ID_POSITION = 1 + 8 + 2 * (8 + 2 + 1) };
+    const uint32_t ids[] = {1, 2, 3};
+    struct slice encoded = configuration_encode_voters(ids, NODES);
+
+    /* libraft's encoder asserts that the ids are valid. */
+    for (unsigned i = 0; i < sizeof third; i++)
+        encoded.data[THIRD_ID_POSITION + i] = (unsigned char)(third >> 8 * i);
+    return encoded;
 }
 
 static void test_entry_with_out_of_range_field_is_rejected(void **state)
