@@ -1,7 +1,7 @@
 /* Creation, shutdown, metrics and the tick timer of the consensus layer. */
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/libraft_entry_memory.h"
 #include "node/consensus/libraft/heap.h"
+#include "node/consensus/libraft_entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"

@@ -105,8 +105,9 @@ bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id);
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term);
-/* Returns true if the group's leader reports the node's replica as a voter that is caught up (leader_in_sync.c);
- * false for all nodes while no leader is known. Works on every node, with or without a replica of the group.
+/* Returns true if the group's leader reports the node's replica as a voter that is caught up
+ * (leader_in_sync.c); false for all nodes while no leader is known. Works on every node, with or without a
+ * replica of the group.
  */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Returns the longest time for which a healthy peer sends nothing to this node. */

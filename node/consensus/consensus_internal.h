@@ -26,11 +26,11 @@ struct consensus {
     struct list groups;
     struct id_map groups_by_id;
     struct id_map
-        truncations;      /* Has the replicas whose next opening truncates their logs (recovery_patch.h). */
+        truncations; /* Has the replicas whose next opening truncates their logs (recovery_patch.h). */
     struct id_map lacking_space; /* Has those that free their files first (recovery_deleted_range.h). */
-    uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft_entry_memory.h). */
-    uint64_t swept_ms;    /* Raft clock time of the last sweep for expired entries. */
-    bool needs_sweep;     /* Some Raft group may hold enough of them. */
+    uint64_t entry_bytes;        /* Total size of the applied entries in memory (libraft_entry_memory.h). */
+    uint64_t swept_ms;           /* Raft clock time of the last sweep for expired entries. */
+    bool needs_sweep;            /* Some Raft group may hold enough of them. */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;
     uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft_quorum.c). */
@@ -38,7 +38,7 @@ struct consensus {
     bool disk_is_slow;
     uint64_t loading_groups; /* As in struct rpc_node_status. */
     int loading_counts[64];  /* The replicas behind each of its bits. */
-    struct list waiting; /* Raft groups that wait for the journal to become durable. */
+    struct list waiting;     /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
     struct elections elections;

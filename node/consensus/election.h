@@ -24,9 +24,9 @@ enum { ELECTION_PERMITS = 256 }; /* Limit of a node's concurrent campaigns, apar
 /* The state of a node. Each list links Raft groups by `election.node`. */
 struct elections {
     struct list waiting_idle; /* Like `waiting`, for logs that have not grown since they were quiescent. */
-    struct list scheduled; /* Early elections that are not due yet. */
-    struct list waiting;   /* Campaigns that wait for a permit, oldest first. */
-    struct list running;   /* Campaigns that have a permit, oldest first. */
+    struct list scheduled;    /* Early elections that are not due yet. */
+    struct list waiting;      /* Campaigns that wait for a permit, oldest first. */
+    struct list running;      /* Campaigns that have a permit, oldest first. */
     unsigned waiting_count, running_count;
     struct env_timer schedule_timer, start_timer;
 };

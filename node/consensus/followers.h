@@ -40,7 +40,7 @@ struct follower {
     struct follower_lag lag;
     /* True once it has acknowledged more than the first entry (recovery_uninitialized.h). */
     bool has_acknowledged;
-    bool was_ready;       /* For a learner, the last result of raft_group_replica_is_ready (leader_change.h). */
+    bool was_ready; /* For a learner, the last result of raft_group_replica_is_ready (leader_change.h). */
     uint64_t incarnation; /* The follower's RPC session id while it reports a wiped disk; otherwise 0. */
     /* For a wiped follower, the index of the entry that must commit before its acknowledgements count; 0 if
      * that entry is not appended yet (recovery_uninitialized.c). */

@@ -24,7 +24,7 @@ struct raft_leader {
     uint64_t skip_index; /* 0 unless this term has a skip. */
     bool is_ready;
     bool bootstraps;     /* True if the log had at most the first entry when this node was elected. */
-    bool pushes_commits; /* See struct raft_group_options. */
+    bool pushes_commits; /* Each new commit index goes to the followers immediately. */
 };
 
 /* Begins or ends a term of leadership to match libraft's state. Returns true if it changed anything. */

@@ -1,6 +1,6 @@
 /* Computes a Raft group's memory budget, and decides when it needs a snapshot. */
-#include "node/base/varied_limit.h"
 #include "node/consensus/libraft_entry_memory.h"
+#include "node/base/varied_limit.h"
 #include "node/consensus/libraft_instance.h"
 #include "proto/batch.h"
 #include "proto/util/minmax.h"

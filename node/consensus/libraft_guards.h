@@ -1,5 +1,6 @@
 /* The guards that a received message passes before libraft_receive. Each compensates for a defect of libraft
- * 0.15, which libraft_guards.c describes. inbox.c calls them in order and owns the queues for delayed messages. */
+ * 0.15, which libraft_guards.c describes. inbox.c calls them in order and owns the queues for delayed
+ * messages. */
 #ifndef CONSENSUS_LIBRAFT_GUARDS_H
 #define CONSENSUS_LIBRAFT_GUARDS_H
 

@@ -1,7 +1,7 @@
 /* Lists the objects that an append and its commit touch. */
+#include "node/consensus/libraft_prefetch.h"
 #include "node/base/prefetch.h"
 #include "node/consensus/libraft_instance.h"
-#include "node/consensus/libraft_prefetch.h"
 #include "node/storage/log/log_prefetch.h"
 
 static void prefetch_parts(const struct raft_group *g)

@@ -67,7 +67,8 @@ static bool is_probe_due(struct libraft *lr, uint32_t node_id, uint64_t first_in
     enum { PAUSE_MAX_MS = 30000 };
     struct follower *f = followers_find(&lr->group->followers, node_id);
     uint64_t now_ms = env_now_ms(lr->env);
-    /* A follower that runs ahead of its disk (libraft_quorum.c) uses the entries long before it accepts a probe. */
+    /* A follower that runs ahead of its disk (libraft_quorum.c) uses the entries long before it accepts a
+     * probe. */
     if (!f ||
         (lr->group->leader.pushes_commits && (consensus_disk_is_slow(lr->consensus, node_id) ||
                                               rpc_peer_status(lr->consensus->rpc, node_id).disk_is_full)))

@@ -25,7 +25,7 @@ struct members {
     struct node_set assumed;
     struct node_set preferred; /* The first nodes passed to raft_group_expect_replicas. */
     unsigned expected_count;   /* The number of nodes passed to it. */
-    bool joins;                /* See struct raft_group_options. */
+    bool joins;                /* The Raft group may have been founded without this node. */
 };
 
 void members_init(struct raft_group *g, const struct node_set *voters, bool joins);

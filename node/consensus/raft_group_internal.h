@@ -1,6 +1,6 @@
-/* The state of one replica of a Raft group, for the files of consensus/. `struct raft_group` holds the
- * replica's identity and one struct per concern. Each of those is declared, with its invariants, in the
- * header of the module that owns it. Begin with raft_group_states.h.
+/* The state of one replica of a Raft group, for the files of this folder, and not its subfolders. `struct
+ * raft_group` holds the replica's identity and one struct per concern. Each of those is declared, with its
+ * invariants, in the header of the module that owns it. Begin with raft_group_states.h.
  *
  * All events follow one pattern: a tick, a message, a proposal or a finished write changes some state or runs
  * libraft, and then calls raft_group_advance, which lets every module react. */

@@ -43,11 +43,9 @@ struct reload {
 
 /* Starts libraft from the state on disk. Returns 0 or an error, after which the replica is stopped. */
 int raft_group_start(struct raft_group *g, struct error *error);
-/* Starts libraft after a reload or a takeover. Returns false, and fails the replica, if that is impossible.
- */
+/* Starts libraft after a reload or a takeover. Otherwise fails the replica, and returns false. */
 bool raft_group_restart(struct raft_group *g);
-/* Enters the state `next`, fails all pending requests and closes libraft. Has no effect unless it is running.
- */
+/* If the replica is running, enters the state `next`, fails all pending requests and closes libraft. */
 void raft_group_stop(struct raft_group *g, enum replica_activity next);
 /* Stops the replica and closes its log. The replica must be in LIFECYCLE_CLOSING. */
 void raft_group_close_now(struct raft_group *g);

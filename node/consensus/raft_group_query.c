@@ -1,8 +1,8 @@
 /* Accessors of a Raft group, and the trimming of its log. */
-#include "node/consensus/replica_progress.h"
+#include "node/consensus/full_follower.h"
 #include "node/consensus/libraft_entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/full_follower.h"
+#include "node/consensus/replica_progress.h"
 #include "node/storage/journal/stagger.h"
 #include "proto/node_id.h"
 

@@ -9,7 +9,7 @@
  * the transitions and the invariants, and raft_group_internal.h the usual queries.
  *
  * These conditions are independent of all four:
- * - A failure (lifecycle.failure) can occur in any state and is final. A contradiction by a leader
+ * - A failure (raft_group_has_failed) can occur in any state and is final. A contradiction by a leader
  *   (recovery_contradiction.h) and a completed patch are failures too. The owner then closes the replica.
  * - A doubt about the log's tail (recovery_doubt.h) is kept in the journal, because the log also changes it.
  * - A catch-up (recovery_catchup.h) has its own state machine. It and an attempt to patch a hole
@@ -20,13 +20,13 @@
 
 #include "node/base/state_machine.h"
 
-/*   OPENING ------> OPEN ------> CLOSE_DEFERRED
- *      |             |                 |
- *      v             v                 |
- *   OPEN_CANCELED -> CLOSING <---------+ */
+/*   OPENING ---------> OPEN -----> CLOSE_DEFERRED
+ *      |                |                |
+ *      v                v                |
+ *   OPEN_CANCELED --> CLOSING <----------+ */
 enum replica_lifecycle {
     LIFECYCLE_OPENING,        /* The callback of raft_group_open is pending. */
-    LIFECYCLE_OPEN_CANCELED,  /* The same, and a close waits for it. */
+    LIFECYCLE_OPEN_CANCELED,  /* That callback is pending, and a close waits for it. */
     LIFECYCLE_OPEN,           /* That callback has run, possibly with an error. */
     LIFECYCLE_CLOSE_DEFERRED, /* A close waits for raft_group_advance to return. */
     LIFECYCLE_CLOSING,        /* The log is closing. The replica is freed afterwards. */
@@ -55,7 +55,7 @@ enum replica_integrity {
     INTEGRITY_UNCHECKED, /* The log is not open, or a hole hides its end. */
     INTEGRITY_INTACT,    /* No entry is known to be lost. */
     INTEGRITY_CORRUPT,   /* Acknowledged entries may be lost. */
-    INTEGRITY_WIPED, /* The replica began empty in an existing Raft group, so its votes may be lost too. */
+    INTEGRITY_WIPED,     /* It began empty in an existing Raft group, so votes may be lost too. */
 };
 
 /*   UNCLASSIFIED -> any other state     UNINITIALIZED --> REFILLING --> JOINED
@@ -66,8 +66,8 @@ enum replica_integrity {
 enum replica_joining {
     JOINING_UNCLASSIFIED,  /* The log has not been examined yet. */
     JOINING_UNINITIALIZED, /* The node is empty. Either the cluster is new, or the disk was replaced. */
-    JOINING_REFILLING, /* The node may have lost data, and joins when a leader has repaired the replica. */
-    JOINING_JOINED,    /* The replica was not empty, has helped to found the cluster, or is repaired. */
+    JOINING_REFILLING,     /* The node may have lost data. It joins once the replica is repaired. */
+    JOINING_JOINED,        /* The replica was not empty, has helped to found the cluster, or is repaired. */
     /* An initial voter that opens its replica after the others have founded the Raft group. It counts as
      * joined. Its log begins without the first entry, although nothing was lost. */
     JOINING_LATE_VOTER,

@@ -1,4 +1,5 @@
-/* Lets a stopped replica (recovery_patch.h) adopt a peer's newer snapshot, which covers the hole that stops it.
+/* Lets a stopped replica (recovery_patch.h) adopt a peer's newer snapshot, which covers the hole that stops
+ * it.
  *
  * The replica cannot apply entries that no replica has, and cannot replace them either, because its state
  * would then differ from the peer's. With the peer's snapshot it needs neither, and keeps its log, which may

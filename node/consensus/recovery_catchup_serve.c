@@ -18,7 +18,7 @@ struct range_read {
     uint64_t raft_group_id;
     uint32_t to;
     uint64_t correlation;
-    uint64_t patched_index; /* The first requested entry if it is for a patch, or else 0. */
+    uint64_t patched_index;          /* The first requested entry if it is for a patch, or else 0. */
     const struct log_behind *behind; /* The result, if the entry is behind the hole that blocks the log. */
 };
 

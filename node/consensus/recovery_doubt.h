@@ -1,6 +1,7 @@
 /* A replica whose log may have had a longer tail, which it may have acknowledged (decision 2). Either its
  * last write is invalid, and it cannot tell a torn write from corruption. Or its tail is certainly lost, and
- * it is also corrupt with an unknown end (recovery_repair.h). The journal has the bounds (journal/journal_doubt.h).
+ * it is also corrupt with an unknown end (recovery_repair.h). The journal has the bounds
+ * (journal/journal_doubt.h).
  *
  * Such a replica does not campaign, and votes only for a candidate that cannot lack those entries. While it
  * has no leader, it surveys the other voters. An entry that none of them has was not committed, or has no

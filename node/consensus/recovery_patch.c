@@ -23,7 +23,7 @@ struct tally {
     bool is_elsewhere;   /* One has the entry, but this log cannot take it. */
     bool is_applied;     /* The snapshot of one covers it. */
     bool is_deleted;
-    bool can_refill; /* One that has deleted the entry has every committed one after it. */
+    bool can_refill;       /* One that has deleted the entry has every committed one after it. */
     uint32_t refiller;     /* The last one that has every committed entry, or 0. */
     uint64_t refill_index; /* Its commit index. */
     /* The newest snapshot that covers the entry and that this replica may adopt, or zeros. */

@@ -51,8 +51,9 @@ int patch_describe_source(const struct raft_group *g, uint64_t index, Flotilla__
 /* Does the same for a hole that begins at or before the entry, and sets only the fields about the hole. */
 int patch_describe_hole(struct log_hole hole, uint64_t index, Flotilla__PatchSource *source);
 
-/* Appends the batches that replace lost entries to `out` (recovery_replacement.c). They continue at the beginning of
- * `hole`, and end in `term`. `markers` holds struct marker. An estimated `end_index` may rise. */
+/* Appends the batches that replace lost entries to `out` (recovery_replacement.c). They continue at the
+ * beginning of `hole`, and end in `term`. `markers` holds struct marker. An estimated `end_index` may rise.
+ */
 void replacement_encode(const struct raft_group *g, const struct log_hole *hole, struct lost_entries *lost,
                         uint64_t term, const struct bytes *markers, struct bytes *out);
 

@@ -16,7 +16,8 @@
  *   does not campaign. The corrupt replica votes for the other one, and discards the entries that the other
  *   one lacks.
  *
- * A replica with a doubtful tail is not corrupt, but a leader ends its doubt in the same way (recovery_doubt.h). */
+ * A replica with a doubtful tail is not corrupt, but a leader ends its doubt in the same way
+ * (recovery_doubt.h). */
 #include "node/consensus/recovery_repair.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery_set_aside.h"

@@ -11,7 +11,8 @@
  *
  * A further core only learns the metadata log, but it may have committed entries that no surviving voter has,
  * and partitions that these entries created. It therefore reports its commit index. If that is ahead of every
- * voter's log, it takes over (recovery_takeover.h), and the controller then returns the votes to the hosts. */
+ * voter's log, it takes over (recovery_takeover.h), and the controller then returns the votes to the hosts.
+ */
 #ifndef CONSENSUS_RECOVERY_SURVEY_H
 #define CONSENSUS_RECOVERY_SURVEY_H
 

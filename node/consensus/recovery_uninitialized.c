@@ -1,12 +1,13 @@
 /* The protocol that classifies an uninitialized replica. Either its cluster is forming, or its disk was
  * replaced and it has lost its acknowledged entries and its votes.
  *
- * A leader that was empty when it was elected bootstraps the cluster: all nodes were empty (recovery_survey.c), so
- * nothing had been committed. A follower that has not acknowledged anything to that leader is a bootstrap
- * member and has lost nothing; the leader sets `founding` in its messages to it. Any other uninitialized
- * replica that receives entries is wiped. It is marked as corrupt (decision 15) before it stores them, and
- * stays so across restarts until it is up to date. No node is marked before there is a majority of bootstrap
- * members, so replicas that crash together during bootstrap cannot deadlock (decision 15).
+ * A leader that was empty when it was elected bootstraps the cluster: all nodes were empty
+ * (recovery_survey.c), so nothing had been committed. A follower that has not acknowledged anything to that
+ * leader is a bootstrap member and has lost nothing; the leader sets `founding` in its messages to it. Any
+ * other uninitialized replica that receives entries is wiped. It is marked as corrupt (decision 15) before it
+ * stores them, and stays so across restarts until it is up to date. No node is marked before there is a
+ * majority of bootstrap members, so replicas that crash together during bootstrap cannot deadlock (decision
+ * 15).
  *
  * A wiped replica may also have voted to replace the leader that now contacts it. The leader therefore
  * ignores its acknowledgements until a proof entry, appended after the replica's first response, is committed

@@ -127,7 +127,10 @@ only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
 only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft{/,_} tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
-only uthash '#include <uthash\.h>' node/base/hash.h tests/
+while read -r file; do
+    fail "$file: includes the state of the Raft groups, which is private to the files directly in node/consensus"
+done < <(matching '#include "node/consensus/(raft_group|consensus)_internal\.h"' node | grep -vx 'node/consensus/[^/]*')
+only uthash  '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
     client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/util/yaml_mistakes. client/cli/topics/cmd_consume.c client/cli/pipe/plan.c \
     client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c

@@ -32,7 +32,7 @@ struct suspicion {
     uint64_t credible_from_ms; /* The peer's reports count from this time on. */
     /* The first and the last of the current run of reports that name this peer. */
     uint64_t first_report_ms, last_report_ms;
-    struct id_set suspects;    /* The nodes that the peer has reported since its last node heartbeat. */
+    struct id_set suspects; /* The nodes that the peer has reported since its last node heartbeat. */
 };
 
 void suspicion_close(struct suspicion *s);

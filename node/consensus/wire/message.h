@@ -91,7 +91,7 @@ struct replica_report {
     uint64_t last_index;
     uint64_t last_term;
     bool holds_data;
-    bool end_is_unknown; /* The replica has lost entries, and does not know how many. */
+    bool end_is_unknown;    /* The replica has lost entries, and does not know how many. */
     uint64_t highest_index; /* See repair_highest_index. */
 };
 
