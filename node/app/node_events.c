@@ -219,14 +219,14 @@ void node_describe_space(void *data, char *text, size_t size)
         queue_runtime_describe_space(n->service.queue_runtime, text, size);
 }
 
-void node_on_cluster_started(void *data, int status, const char *message)
+void node_on_cluster_started(void *data, const struct error *error)
 {
     struct node *n = data;
-    if (status == 0)
+    if (error->code == 0)
         LOG(n->logger, node_is_first_core(n) ? LOG_INFO : LOG_DEBUG, "cluster metadata open", "cluster=%s",
             n->config.cluster_id);
     else if (!n->stopping)
-        node_fail(n, status, message != NULL && message[0] != '\0' ? message : error_text(status));
+        node_fail(n, error->code, error_describe(error));
 }
 
 void node_explain_retirement(const struct node *n, const char *evidence, struct error *error)

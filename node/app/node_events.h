@@ -3,6 +3,7 @@
 #ifndef APP_NODE_EVENTS_H
 #define APP_NODE_EVENTS_H
 
+#include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -29,7 +30,7 @@ void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason);
 const struct record *node_notify(void *data, const struct subscription *s, const struct queue_meta *q,
                                  const struct record *letter);
 void node_describe_space(void *data, char *text, size_t size);
-void node_on_cluster_started(void *data, int status, const char *message);
+void node_on_cluster_started(void *data, const struct error *error);
 void node_on_expelled(void *data, int status, const char *reason);
 
 #endif

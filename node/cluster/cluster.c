@@ -47,7 +47,7 @@ struct instance {
     struct cluster cluster;
     Flotilla__NodeRecord *self_storage; /* Owns the strings of cluster.self. */
     struct error start_error;
-    void (*started)(void *data, int status, const char *message);
+    void (*started)(void *data, const struct error *error);
     bool is_closing_cleanly;
     void (*closed)(void *data);
     void *closed_data;
@@ -227,7 +227,7 @@ static void connect_parts(struct instance *i)
 }
 
 static struct cluster *create(const struct cluster_options *options,
-                              void (*started)(void *data, int status, const char *message))
+                              void (*started)(void *data, const struct error *error))
 {
     struct instance *i = memory_zalloc(sizeof *i);
     struct cluster *c = &i->cluster;
@@ -280,14 +280,19 @@ static void destroy(struct cluster *c)
 static void on_metadata_opened(void *data, int status, const char *message)
 {
     struct cluster *c = data;
+    struct error *error = &instance_of(c)->start_error;
     c->is_opening = false;
-    if (status == 0 && (status = peers_check_founders(c, &instance_of(c)->start_error)) != 0) {
-        message = error_describe(&instance_of(c)->start_error);
+    if (status == 0) {
+        status = peers_check_founders(c, error);
+    } else {
+        (void)error_set(error, status, "%s", message != NULL ? message : "");
     }
+
     if (c->phase == CLUSTER_CLOSING) {
         cluster_wake(c);
         return;
     }
+
     c->phase = status == 0 ? CLUSTER_RUNNING : CLUSTER_STOPPED;
     if (status == 0) {
         loss_report_start(c);
@@ -297,14 +302,14 @@ static void on_metadata_opened(void *data, int status, const char *message)
         served_time_start(c);
         cluster_wake(c);
     }
-    instance_of(c)->started(c->options.data, status, message);
+    instance_of(c)->started(c->options.data, error);
 }
 
 static void on_start_failed(struct env_task *task)
 {
     struct cluster *c = container_of(task, struct cluster, step_task);
     const struct instance *i = instance_of(c);
-    i->started(c->options.data, i->start_error.code, error_describe(&i->start_error));
+    i->started(c->options.data, &i->start_error);
 }
 
 /* Returns true if the cluster is new and this node has the lowest id. That node campaigns immediately, so a
@@ -347,7 +352,7 @@ static void register_with_rpc(struct cluster *c)
 }
 
 int cluster_start(const struct cluster_options *options, struct cluster **cluster,
-                  void (*started)(void *data, int status, const char *message))
+                  void (*started)(void *data, const struct error *error))
 {
     struct cluster *c = create(options, started);
     if (peers_start(c, options, clock_save, &instance_of(c)->start_error) != 0) {

@@ -30,14 +30,16 @@
 #include "node/cluster/peers/liveness.h"
 #include "node/cluster/replicas/replica_events.h"
 #include "node/cluster/upgrade/feature_levels.h"
+#include "proto/error.h"
 
 /* Opens the metadata log and calls `started`. In the background, the cluster then registers this node,
  * creates __consumer_offsets if it is missing, and starts the local replicas.
  *
- * An invalid peer list is reported through `started`, with a message. The caller must call cluster_close even
- * if `started` reports an error. A nonzero return value means that there is nothing to close. */
+ * The error of `started` is valid during the call, and has the code 0 after a success. An invalid peer list
+ * is reported there too. The caller must call cluster_close even if `started` reports an error. A nonzero
+ * return value means that there is nothing to close. */
 int cluster_start(const struct cluster_options *options, struct cluster **cluster,
-                  void (*started)(void *data, int status, const char *message));
+                  void (*started)(void *data, const struct error *error));
 /* Stops the reconciler, closes all replicas through the callbacks, closes the metadata log, frees the
  * cluster, and then calls `closed`. */
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);

@@ -141,8 +141,7 @@ static int prepare_seal(struct restore_planning *p, const cluster_job *job, stru
                                              .voters = p->voters};
     Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     status = restored_snapshot(p->archived, plan_loss(p, job, &loss) ? &loss : NULL, p->host, job->kept_user,
-                               &meta, &p->plan->snapshot, error->message, sizeof error->message);
-    error->code = status;
+                               &meta, &p->plan->snapshot, error);
     slice_unref(&packed);
     slice_unref(&location);
     return status;

@@ -19,28 +19,27 @@ struct join {
     struct rpc_join_call *call;
     char sender[ADDRESS_TEXT_SIZE];
     Flotilla__JoinResponse response;
-    char message[400];
+    struct error rejection; /* Storage for response.message. */
 };
 
-__attribute__((format(printf, 3, 4))) static int reject(struct join *j, int error, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static int reject(struct join *j, int code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(j->message, sizeof j->message, format, arguments);
+    j->response.error = error_vset(&j->rejection, code, format, arguments);
     va_end(arguments);
-    j->response.error = error;
-    j->response.message = j->message;
-    return error;
+    j->response.message = j->rejection.message;
+    return code;
 }
 
 static void finish(struct join *j)
 {
     struct cluster *c = j->cluster;
-    char quoted[sizeof j->message + 64];
+    char quoted[512];
     if (j->response.error != 0)
         LOG_LIMITED(&joins_of(c)->log_limit, env_now_ms(cluster_env(c)), j->sender, cluster_logger(c),
                     LOG_WARN, "rejected a join", "from=%s reason=%s", j->sender,
-                    logger_quote(quoted, sizeof quoted, j->message));
+                    logger_quote(quoted, sizeof quoted, j->rejection.message));
     rpc_join_respond(j->call, &j->response.base);
     free(j);
 }

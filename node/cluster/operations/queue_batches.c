@@ -20,7 +20,6 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -45,9 +44,9 @@ struct queue_batch {
     size_t count;
     uint64_t sequence;
     uint64_t deadline_ns;
-    bool is_too_large;           /* The metadata has no space for the batch. */
-    char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
-    struct peer_wait *peers;     /* NULL until the batch is committed. */
+    bool is_too_large;       /* The metadata has no space for the batch. */
+    char *placement_message; /* From the controller, if a private topic could not be placed; else NULL. */
+    struct peer_wait *peers; /* NULL until the batch is committed. */
 };
 
 /* ---- completing ---- */
@@ -63,7 +62,7 @@ static void explain(const struct cluster *c, const struct change *change, const 
     struct cluster_op *op = change->op;
     const char *text = op->status != 0 ? controller_failure_text(op->status) : "";
     if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) && b != NULL &&
-        b->placement_message[0] != '\0')
+        b->placement_message != NULL)
         text = b->placement_message;
     if (op->status == ERR_NOT_PRIMARY)
         text = cluster_error_text(c, op->status);
@@ -161,6 +160,7 @@ static void complete_batch(struct queue_batch *b)
         }
     }
     peer_wait_release(b->peers);
+    free(b->placement_message);
     free(b);
 }
 
@@ -208,7 +208,8 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         complete_batch(b);
         return;
     }
-    snprintf(b->placement_message, sizeof b->placement_message, "%s", response->message);
+    if (response->message[0] != '\0')
+        b->placement_message = memory_strdup(response->message);
     b->peers = peer_wait_start(c, response->version);
 }
 
@@ -252,30 +253,35 @@ void queue_batches_step(struct cluster *c)
         send_batch(c);
 }
 
+/* Reserves the memory for a change to wait. Returns 0, or the reason for its rejection. */
+static int admit(struct cluster *c, struct change *change, const Flotilla__MetadataCommand *record,
+                 struct error *error)
+{
+    size_t size = definition_size(&record->base);
+    if (size > QUEUE_CHANGE_BYTES_MAX)
+        return error_set(error, ERR_TOO_LARGE, "the definition has %zu bytes, allowed: at most %d", size,
+                         QUEUE_CHANGE_BYTES_MAX);
+    int status = metadata_log_check_level(cluster_metadata_log(c), &record->base, error);
+    if (status != 0)
+        return status;
+
+    const char *user = change->op->requester != NULL ? change->op->requester : FAIR_EVERYONE;
+    change->bytes = size + CHANGE_OVERHEAD_BYTES;
+    if (!fair_pool_take(&batches_of(c)->waiting_bytes, user, false, change->bytes, &change->hold))
+        return limit_error(cluster_env(c), LIMIT_DEFINITION_BYTES, ERR_OVERLOADED, error);
+    return 0;
+}
+
 void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *record,
                        void (*cb)(struct cluster_op *op))
 {
     struct change *change = memory_zalloc(sizeof *change);
-    size_t size = definition_size(&record->base);
-    struct error rejection;
-    error_clear(&rejection);
     change->op = op;
     cluster_op_begin(op, cluster_env(c), cb);
     op->queue_id = 0;
-    change->bytes = size + CHANGE_OVERHEAD_BYTES;
-    op->status = size > QUEUE_CHANGE_BYTES_MAX
-                     ? ERR_TOO_LARGE
-                     : metadata_log_check_level(cluster_metadata_log(c), &record->base, &rejection);
-    if (op->status == 0 &&
-        !fair_pool_take(&batches_of(c)->waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
-                        false, change->bytes, &change->hold))
-        op->status = ERR_OVERLOADED;
-    if (op->status == ERR_TOO_LARGE)
-        error_set(&rejection, op->status, "the definition has %zu bytes, allowed: at most %d", size,
-                  QUEUE_CHANGE_BYTES_MAX);
-    else if (op->status == ERR_OVERLOADED)
-        limit_format(cluster_env(c), LIMIT_DEFINITION_BYTES, rejection.message, sizeof rejection.message);
 
+    struct error rejection;
+    op->status = admit(c, change, record, &rejection);
     if (op->status != 0) {
         async_explain_with(&op->async, &rejection);
         list_push(&batches_of(c)->rejected, &change->node);

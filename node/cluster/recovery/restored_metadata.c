@@ -301,33 +301,32 @@ static void pack_for_host(const struct metadata *m, const struct metadata *host,
 }
 
 /* Replaces `m` with the bytes of `packed` from `from` on. */
-static int load(struct metadata *m, const struct bytes *packed, size_t from, char *message,
-                size_t message_size)
+static int load(struct metadata *m, const struct bytes *packed, size_t from, struct error *error)
 {
     int status = metadata_restore(m, packed->data + from, packed->size - from);
     if (status != 0)
-        snprintf(message, message_size, "the archived metadata does not fit this cluster: %s",
-                 error_text(status));
+        (void)error_set(error, status, "the archived metadata does not fit this cluster: %s",
+                        error_text(status));
     return status;
 }
 
 int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *loss,
                       const struct metadata *host, const char *kept_user, const struct archive_meta *archive,
-                      struct bytes *out, char *message, size_t message_size)
+                      struct bytes *out, struct error *error)
 {
-    if (archived->feature_level > host->feature_level) {
-        snprintf(message, message_size,
-                 "the archive has feature level %" PRIu32 ", but this cluster only %" PRIu32
-                 "; upgrade this cluster first",
-                 archived->feature_level, host->feature_level);
-        return ERR_UNSUPPORTED_VERSION;
-    }
+    if (archived->feature_level > host->feature_level)
+        return error_set(error, ERR_UNSUPPORTED_VERSION,
+                         "the archive has feature level %" PRIu32 ", but this cluster only %" PRIu32
+                         "; upgrade this cluster first",
+                         archived->feature_level, host->feature_level);
+
     size_t from = out->size;
     struct metadata *m = metadata_create();
     metadata_set_max_feature_level(m, host->feature_level);
     metadata_snapshot(archived, out);
-    int status = load(m, out, from, message, message_size);
+    int status = load(m, out, from, error);
     out->size = from;
+
     if (status == 0) {
         adapt(m, host);
         skip_ids(m, host, loss);
@@ -336,7 +335,7 @@ int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *los
                 archived->next_producer_id;
         add_access(m, archived, host, kept_user);
         pack_for_host(m, host, archive, out);
-        status = load(m, out, from, message, message_size); /* No node could start with an invalid result. */
+        status = load(m, out, from, error); /* No node could start with an invalid result. */
     }
     metadata_destroy(m);
     return status;

@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/recovery/loss.h"
+#include "proto/error.h"
 
 /* Returns the voters of an archived partition among the nodes of `host`, the preferred leader first. The
  * choice never has two cores of one process, spreads over the racks, and depends only on the partition and
@@ -24,9 +25,9 @@ void restored_reuse_producer_ids(struct metadata *archived);
  * `host` and the placement above, with those users of `host` that the archive has never had, with the host's
  * password for `kept_user` (which may be ""), and with `archive` as its struct archive_meta. It applies
  * `loss`, which is NULL only if nothing is lost, and drops what belonged to the archived cluster's processes.
- * Returns 0, or an error and a message for the operator. */
+ * Returns 0, or an error for the operator. */
 int restored_snapshot(const struct metadata *archived, const Flotilla__Loss *loss,
                       const struct metadata *host, const char *kept_user, const struct archive_meta *archive,
-                      struct bytes *out, char *message, size_t message_size);
+                      struct bytes *out, struct error *error);
 
 #endif

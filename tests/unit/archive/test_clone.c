@@ -693,9 +693,9 @@ static void assert_whole_restore_drops_job(void)
 {
     struct bytes snapshot = {0};
     struct metadata *restored = metadata_create();
-    assert_int_equal(restored_snapshot(metadata(), NULL, metadata(), "", metadata_archive(metadata()),
-                                       &snapshot, message, sizeof message),
-                     0);
+    assert_int_equal(
+        restored_snapshot(metadata(), NULL, metadata(), "", metadata_archive(metadata()), &snapshot, NULL),
+        0);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
     assert_null(metadata_clone_job(restored));
     assert_true(metadata_group_was_deleted(restored, clone_job_partition(job(), 0)->raft_group_id));

@@ -26,7 +26,7 @@ enum { PARTITIONS_MAX = 300 };
 
 static uint64_t seed;
 static const struct archive_meta paused = {.revision = 5, .owner = 6, .is_paused = true};
-static char message[256];
+static struct error failure;
 
 /* ---- building metadata ---- */
 
@@ -90,8 +90,8 @@ static struct metadata *restore(struct metadata *archived, struct metadata *host
     struct bytes packed;
     struct metadata *m = metadata_create();
     bytes_init(&packed);
-    if (restored_snapshot(archived, NULL, host, "kept", &paused, &packed, message, sizeof message) != 0)
-        fail_msg("%s", message);
+    if (restored_snapshot(archived, NULL, host, "kept", &paused, &packed, &failure) != 0)
+        fail_msg("%s", failure.message);
     assert_int_equal(metadata_restore(m, packed.data, packed.size), 0);
     bytes_close(&packed);
     metadata_destroy(archived);
@@ -418,9 +418,9 @@ static void test_archive_of_a_higher_feature_level_is_rejected(void **state)
     struct bytes packed;
     bytes_init(&packed);
     m->feature_level = host->feature_level + 1;
-    assert_int_equal(restored_snapshot(m, NULL, host, "kept", &paused, &packed, message, sizeof message),
+    assert_int_equal(restored_snapshot(m, NULL, host, "kept", &paused, &packed, &failure),
                      ERR_UNSUPPORTED_VERSION);
-    assert_non_null(strstr(message, "upgrade"));
+    assert_non_null(strstr(failure.message, "upgrade"));
     bytes_close(&packed);
     metadata_destroy(m);
     metadata_destroy(host);
@@ -486,8 +486,7 @@ static void replace_data(struct local_nodes *c, unsigned index, struct model *mo
     for (uint32_t id = 1; id <= c->count; id++)
         node_set_add(&log.voters, id);
     bytes_init(&snapshot);
-    assert_int_equal(
-        restored_snapshot(archived, NULL, host, "kept", &paused, &snapshot, message, sizeof message), 0);
+    assert_int_equal(restored_snapshot(archived, NULL, host, "kept", &paused, &snapshot, &failure), 0);
     model_node_open(&n, model, c->hosts[index], directory, index + 1, journal_owner);
     filler_fill(n.filler, targets, count, model_node_done, &n);
     assert_int_equal(model_node_await(&n), 0);

@@ -94,12 +94,11 @@ bool was_erased(const struct test_node *n, uint64_t raft_group_id)
 
 /* ---- starting and stopping nodes ---- */
 
-static void on_started(void *data, int status, const char *message)
+static void on_started(void *data, const struct error *error)
 {
     struct test_node *n = data;
     n->is_started = true;
-    n->start_status = status;
-    (void)snprintf(n->start_message, sizeof n->start_message, "%s", message);
+    (void)error_copy(&n->start_error, error);
 }
 
 static void on_queues_changed(void *data)

@@ -25,8 +25,7 @@ struct test_node {
     struct fixture *fixture;
     uint32_t id;
     struct cluster *cluster;
-    int start_status;
-    char start_message[256];
+    struct error start_error;
     bool is_started;
     bool is_closed;
     struct running running[FAKE_GROUPS_MAX];

@@ -623,8 +623,8 @@ static void test_start_fails_with_reason_when_peer_list_is_invalid(void **state)
         fake_world_init(&f->world, 1);
         start_node_with(f, 1, lists[i].peers, lists[i].count);
         RUN_UNTIL(f, f->nodes[0].is_started);
-        assert_int_equal(f->nodes[0].start_status, ERR_INVALID_ARGUMENT);
-        assert_non_null(strstr(f->nodes[0].start_message, lists[i].expected_text));
+        assert_int_equal(f->nodes[0].start_error.code, ERR_INVALID_ARGUMENT);
+        assert_non_null(strstr(f->nodes[0].start_error.message, lists[i].expected_text));
         close_node(f, 1);
         fake_world_close(&f->world);
         free(f);

@@ -313,7 +313,7 @@ static void test_node_with_full_disk_starts_and_recovers(void **state)
     f->world.fail_opens = 2;
     start_node(f, 3);
     RUN_UNTIL(f, n->is_started);
-    assert_int_equal(n->start_status, 0);
+    assert_int_equal(n->start_error.code, 0);
     fake_world_run(&f->world, 100);
     assert_false(is_ready(f, 3, "the metadata replica failed"));
     RUN_UNTIL(f, all_ready(f));

@@ -290,11 +290,11 @@ static void open_consensus(struct test_node *n)
     assert_int_equal(rpc_listen(n->rpc, "127.0.0.1", n->port), 0);
 }
 
-static void on_started(void *data, int status, const char *message)
+static void on_started(void *data, const struct error *error)
 {
     (void)data;
-    if (status != 0) {
-        fail_msg("the cluster did not start: %s", message);
+    if (error->code != 0) {
+        fail_msg("the cluster did not start: %s", error_describe(error));
     }
 }
 

@@ -285,8 +285,7 @@ static struct metadata *restore(const struct metadata *archived, const struct me
 {
     struct bytes snapshot = {0};
     assert_int_equal(restored_snapshot(archived, NULL, host, LOCAL_NODES_ADMIN,
-                                       &(struct archive_meta){.revision = 1, .owner = 1}, &snapshot, body,
-                                       sizeof(body)),
+                                       &(struct archive_meta){.revision = 1, .owner = 1}, &snapshot, NULL),
                      0);
     return unpack(&snapshot);
 }
