@@ -5,6 +5,7 @@
  * call may only use a request that was sent after it, so calls that arrive during a request share the next
  * one. */
 #include "node/cluster/catch_up.h"
+#include "node/base/assert.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/operations/queue_batches.h"
@@ -69,10 +70,9 @@ static void complete(struct catch_up_waiter *w, int status)
     free(w);
     if (op == NULL)
         return;
-    async_explain_text(
-        &op->async,
-        status == 0 ? ""
-                    : controller_failure_text(status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status));
+
+    const int cause = status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status;
+    async_explain_text(&op->async, status != 0 ? controller_failure_text(cause) : "");
     async_complete(&op->async, status);
 }
 
@@ -212,6 +212,7 @@ void catch_up_init(struct catch_up *u)
 
 void catch_up_close(struct cluster *c)
 {
+    ASSERT(list_empty(&catch_up_of(c)->sent)); /* requests_close has ended their request. */
     complete_all(&catch_up_of(c)->applying, ERR_SHUTTING_DOWN);
     complete_all(&catch_up_of(c)->unsent, ERR_SHUTTING_DOWN);
     complete_all(&catch_up_of(c)->completing, ERR_SHUTTING_DOWN);

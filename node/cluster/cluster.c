@@ -167,7 +167,11 @@ static void copy_self(struct cluster *c, const Flotilla__NodeRecord *self)
 {
     instance_of(c)->self_storage = definition_copy(&self->base);
     c->self = *instance_of(c)->self_storage;
-    c->self.cores = core_of_node(self->id) != 0 ? 0 : self->cores > 1 ? self->cores : 1;
+    if (core_of_node(self->id) != 0) {
+        c->self.cores = 0; /* Only core 0 describes the host. */
+    } else if (self->cores == 0) {
+        c->self.cores = 1;
+    }
     c->options.self = &c->self;
 }
 
@@ -263,6 +267,7 @@ static struct cluster *create(const struct cluster_options *options,
 
 static void destroy(struct cluster *c)
 {
+    ASSERT(reconciler_of(c)->replicas == NULL);
     peers_close(c);
     fair_pool_close(&batches_of(c)->waiting_bytes);
     fair_pool_close(&forwarder_of(c)->placing_attempts);
@@ -416,7 +421,7 @@ static void close_metadata_log(struct cluster *c)
 
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data)
 {
-    ASSERT(c->phase != CLUSTER_CLOSING);
+    ASSERT(c->phase < CLUSTER_CLOSING);
     instance_of(c)->is_closing_cleanly = clean;
     instance_of(c)->closed = closed;
     instance_of(c)->closed_data = data;

@@ -23,7 +23,7 @@ struct cluster_secrets {
     struct secret_tally tally;
     bool is_proposing, is_rolling;
     struct proposal roll;
-    int64_t erased_below; /* See struct secrets_meta. */
+    int64_t erased_below; /* The secrets_meta.erase_below that this node has carried out. */
 };
 
 static inline struct cluster_secrets *secrets_state_of(const struct cluster *c)

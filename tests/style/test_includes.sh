@@ -92,7 +92,7 @@ for i in "${!layers[@]}"; do
     done
 done
 
-tests/style/folder_cycles.py node/{consensus,session,service,monitor} || failures=$((failures + 1))
+tests/style/folder_cycles.py node/{cluster,consensus,session,service,monitor} || failures=$((failures + 1))
 
 for layer in api frontend; do
     forbid node/$layer 'node/(storage|rpc|consensus|cluster|partition|coordinator|transaction|queue|archive)/' "node/$layer must call node/service"

@@ -1,6 +1,7 @@
 /* Delivers requests to the controller. A request is served locally if this node is the controller and is
  * forwarded otherwise. It is retried when the controller changes. */
 #include "node/cluster/common/forward.h"
+#include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -121,6 +122,7 @@ static void on_attempt_failed(struct forwarded_request *r, int error)
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *reply)
 {
     struct forwarded_request *r = data;
+    ASSERT(r->is_attempting); /* Each attempt ends exactly once. */
     if (r->cluster == NULL) {
         request_free(r);
         return;

@@ -14,7 +14,7 @@ struct disk_probe;
  * it. */
 struct replica_start {
     bool campaign_immediately; /* The replica is new and is the preferred leader. */
-    bool joins;                /* See struct raft_group_options. */
+    bool joins;                /* It is added to an existing Raft group, and must not found one. */
 };
 
 struct cluster_replica_callbacks {
@@ -80,7 +80,8 @@ struct cluster_options {
     /* Called after metadata_queues_version has changed, before the callback of the operation that changed it.
      * It is never called while a command is being applied. May be NULL. */
     void (*queues_changed)(void *data);
-    void (*metadata_changed)(void *data); /* Likewise, for metadata_version. */
+    /* Called in the same way after metadata_version has changed. May be NULL. */
+    void (*metadata_changed)(void *data);
     /* Called several times per second while cluster_dismisses_clients is true. `reason` is a text for the
      * clients. May be NULL. */
     void (*dismiss_clients)(void *data, const char *reason);

@@ -6,6 +6,7 @@
  * (metadata/log/commands.c), and no other node can route without it (peer_wait.h). A change of a policy
  * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
 #include "node/cluster/operations/queue_batches.h"
+#include "node/base/assert.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/log/metadata_log.h"
@@ -149,7 +150,9 @@ static void complete_refreshed(struct cluster *c, uint64_t time_ns)
 static void complete_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
+    ASSERT(batches_of(c)->batch == b); /* One batch is in flight at a time. */
     batches_of(c)->batch = NULL;
+
     while (!list_empty(&b->changes)) {
         struct change *change = first_change(&b->changes);
         if (awaits_refresh(c, change)) {
@@ -309,6 +312,7 @@ void queue_batches_init(struct cluster *c)
 void queue_batches_close(struct cluster *c)
 {
     if (batches_of(c)->batch != NULL) {
+        ASSERT(batches_of(c)->batch->peers != NULL); /* requests_close has ended an uncommitted one. */
         set_status(batches_of(c)->batch, ERR_SHUTTING_DOWN);
         complete_batch(batches_of(c)->batch);
     }

@@ -1,5 +1,6 @@
 /* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
 #include "node/cluster/peers/peers.h"
+#include "node/base/assert.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/siblings.h"
@@ -94,6 +95,7 @@ static bool add_peer(struct cluster *c, uint32_t node_id, const char *host, uint
 
 static void remove_peer(struct cluster *c, struct peer_state *peer)
 {
+    ASSERT(peer->id != cluster_self(c));
     free(peer->host);
     peers_of(c)->count--;
     memmove(peer, peer + 1, (size_t)(peers_of(c)->entries + peers_of(c)->count - peer) * sizeof *peer);
@@ -645,6 +647,7 @@ unsigned cluster_peer_count(const struct cluster *c)
 
 struct cluster_peer cluster_peer_at(const struct cluster *c, unsigned index)
 {
+    ASSERT(index < peers_of(c)->count);
     const struct peer_state *peer = &peers_of(c)->entries[index];
     return (struct cluster_peer){peer->id, peer->host, peer->port};
 }

@@ -23,10 +23,9 @@ enum { SKIPPED_ID_BITS = 32 };
 /* Returns the replication factor that the partition has, or would grow to. */
 static unsigned wanted_factor(const struct topic_meta *topic, const struct partition_meta *p)
 {
-    unsigned wanted = p->own_factor != 0            ? p->own_factor
-                      : topic->wanted_replicas != 0 ? topic->wanted_replicas
-                      : topic->internal             ? INTERNAL_REPLICAS
-                                                    : 0;
+    unsigned wanted = p->own_factor != 0 ? p->own_factor : topic->wanted_replicas;
+    if (wanted == 0 && topic->internal)
+        wanted = INTERNAL_REPLICAS;
     return (unsigned)min_u64(max_u64(wanted, partition_target(p).count), PARTITION_REPLICAS_MAX);
 }
 

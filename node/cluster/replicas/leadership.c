@@ -5,6 +5,7 @@
  * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
  * cause a burst of elections. */
 #include "node/cluster/replicas/leadership.h"
+#include "node/base/assert.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/peers/slow_disk.h"
@@ -60,6 +61,8 @@ static void on_transferred(void *data, int status)
     if (c == NULL) {
         return;
     }
+
+    ASSERT(leadership_of(c)->transfer_count > 0);
     leadership_of(c)->transfer_count--;
     leadership_of(c)->leads_only_own = false;
     struct leader_state *led = find_leader_state(c, id);

@@ -4,9 +4,9 @@
 #include "node/cluster/replicas/reconciler.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/changes.h"
-#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/peers/slow_disk.h"
 #include "node/cluster/recovery/holders.h"
 #include "node/cluster/recovery/known_losses.h"
@@ -67,6 +67,9 @@ static struct replica *add(struct reconciler *r, uint64_t raft_group_id)
 
 static void drop(struct reconciler *r, struct replica *replica)
 {
+    /* The owner may have the replica open in these states. */
+    ASSERT(replica->state != REPLICA_STARTING && replica->state != REPLICA_RUNNING &&
+           replica->state != REPLICA_LEAVING);
     list_remove(&replica->node);
     list_remove(&replica->mover_node);
     HASH_DEL(r->replicas, replica);
@@ -150,6 +153,7 @@ static void stop_next(struct cluster *c)
     while (r->stopping < STOPPING_MAX && !list_empty(&r->leaving)) {
         struct replica *replica = LIST_ITEM(list_first(&r->leaving), struct replica, node);
         list_remove(&replica->node);
+        ASSERT(replica->state == REPLICA_LEAVING);
         replica->state = REPLICA_STOPPING;
         r->stopping++;
         /* The callback may call cluster_replica_stopped synchronously, which frees `replica`. */
@@ -164,6 +168,8 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
     if (replica == NULL || replica->state != REPLICA_STOPPING) {
         return;
     }
+
+    ASSERT(reconciler_of(c)->stopping > 0);
     reconciler_of(c)->stopping--;
     const struct partition_meta *partition = partition_of(c, raft_group_id);
     bool has_files = !replica->erase_after_stop && cluster_phase(c) == CLUSTER_RUNNING;
@@ -472,6 +478,8 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
     if (replica == NULL || replica->state != REPLICA_STARTING) {
         return;
     }
+
+    ASSERT(reconciler_of(c)->starting > 0);
     reconciler_of(c)->starting--;
     if (status == 0) {
         replica->state = REPLICA_RUNNING;

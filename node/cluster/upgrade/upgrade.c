@@ -114,9 +114,15 @@ void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_
     struct cluster *c = data;
     Flotilla__PrepareLevelRequest *request =
         flotilla__prepare_level_request__unpack(NULL, received->header_size, received->header);
-    int status = request == NULL                       ? ERR_PROTOCOL
-                 : cluster_phase(c) != CLUSTER_RUNNING ? ERR_INTERRUPTED
-                                                       : prepared_level_raise(c, request->level);
+    int status;
+    if (request == NULL) {
+        status = ERR_PROTOCOL;
+    } else if (cluster_phase(c) != CLUSTER_RUNNING) {
+        status = ERR_INTERRUPTED;
+    } else {
+        status = prepared_level_raise(c, request->level);
+    }
+
     flotilla__prepare_level_request__free_unpacked(request, NULL);
     rpc_respond(call, status, NULL);
 }
