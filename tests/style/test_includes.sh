@@ -92,7 +92,14 @@ for i in "${!layers[@]}"; do
     done
 done
 
-tests/style/folder_cycles.py node/{cluster,consensus,session,service,monitor} || failures=$((failures + 1))
+for program in node client; do tests/style/folder_cycles.py $program || failures=$((failures + 1)); done
+
+# A private header serves only its own folder. The exception is a transaction, which settles the deliveries of receivers.
+while IFS=: read -r file header; do
+    header=${header#*\"}
+    [ "$(dirname "$file")" = "$(dirname "$header")" ] || [ "$file" = node/service/queues/transactions/queue_transaction.c ] ||
+        fail "$file: includes $header, which is private to its folder"
+done < <(grep -RoE --include='*.[ch]' '^#include "[a-z0-9_/]*internal\.h' node client)
 
 for layer in api frontend; do
     forbid node/$layer 'node/(storage|rpc|consensus|cluster|partition|coordinator|transaction|queue|archive)/' "node/$layer must call node/service"
@@ -127,10 +134,7 @@ only "a handler outside its gated dispatcher" '(protocol->next_frame|(operation|
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
 only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft{/,_} tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
-while read -r file; do
-    fail "$file: includes the state of the Raft groups, which is private to the files directly in node/consensus"
-done < <(matching '#include "node/consensus/(raft_group|consensus)_internal\.h"' node | grep -vx 'node/consensus/[^/]*')
-only uthash  '#include <uthash\.h>' node/base/hash.h tests/
+only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
     client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/util/yaml_mistakes. client/cli/topics/cmd_consume.c client/cli/pipe/plan.c \
     client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c
