@@ -45,8 +45,8 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);
 
 /* Returns true if all replicas assigned to this node are running and have caught up; otherwise writes the
- * cause to `reason`. /readyz reports this result. Leader changes do not affect it. */
-bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
+ * cause to `text`. /readyz reports this result. Leader changes do not affect it. */
+bool cluster_ready(struct cluster *c, char *text, size_t size);
 /* Replaces the contents of `list` with the node's current problems. This visits every local replica and
  * queries the free disk space. */
 void cluster_problems(struct cluster *c, struct problem_list *list);

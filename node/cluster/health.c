@@ -215,13 +215,13 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     memcpy(list->items, problem_cache_of(c)->list.items, list->count * sizeof *list->items);
 }
 
-bool cluster_ready(struct cluster *c, char *reason, size_t reason_size)
+bool cluster_ready(struct cluster *c, char *text, size_t size)
 {
     struct problem_list list;
     list.count = 0;
     readiness_check(c, &list);
     if (list.count > 0) {
-        (void)snprintf(reason, reason_size, "%s", list.items[0].message);
+        (void)snprintf(text, size, "%s", list.items[0].message);
     }
     return list.count == 0;
 }

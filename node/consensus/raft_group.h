@@ -216,9 +216,9 @@ int raft_group_failure(const struct raft_group *g, const char **message);
  * it has applied everything that was committed before its disk was replaced. Always returns true without
  * detects_wiped_disk. */
 bool raft_group_joined(const struct raft_group *g);
-/* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `reason`
+/* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `text`
  * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
-bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size);
+bool raft_group_awaits_bootstrap(struct raft_group *g, char *text, size_t size);
 /* Returns a missing voter for which this replica waits because of a doubtful last write (decision 2),
  * although a majority responds. Otherwise returns 0. */
 uint32_t raft_group_awaited_voter(const struct raft_group *g);

@@ -174,10 +174,9 @@ bool survey_blocks_campaign(const struct raft_group *g)
            !env_sabotaged(raft_group_env(g), SABOTAGE_MAJORITY_BOOTSTRAPS);
 }
 
-bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size)
+bool raft_group_awaits_bootstrap(struct raft_group *g, char *text, size_t size)
 {
-    return raft_group_is_running(g) && survey_blocks_campaign(g) &&
-           describe_objections(g, reason, reason_size);
+    return raft_group_is_running(g) && survey_blocks_campaign(g) && describe_objections(g, text, size);
 }
 
 /* Restarts the election timer, which has expired on all nodes while they waited. */
