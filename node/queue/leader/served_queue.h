@@ -84,7 +84,8 @@ struct reader_state {
     int64_t resume_offset, resume_end;
 };
 
-/* The life of a queue on its leader (life_cycle.h). Each pass selects one of the three *awake* states.
+/* The life of a queue on its leader (life_cycle.h). A *pass* is one round of the leader's planning
+ * (leader.h), and a *waiter* is a consumer or a request that waits for messages (line.h).
  *
  *                   +------------------- awake -------------------+
  *      OPENING ---> | CAUGHT_UP    DISPATCHING    AWAITING_CLAIMS | ---> CLOSED
@@ -93,15 +94,19 @@ struct reader_state {
  *                          +---- DORMANT <---+                             |
  *                                   +--------------------------------------+
  *
+ * A queue enters the box at CAUGHT_UP, and each pass then selects any of the three *awake* states. A periodic
+ * check makes an unused queue dormant. That check, a request or a change of its settings awakens it.
+ *
  * What must outlast the leader, such as a fence or QUEUE_DOOMED, is in the replicated `state` instead. */
 enum served_state {
-    SERVED_OPENING,         /* served_queue_create is rebuilding the local state. */
-    SERVED_CAUGHT_UP,       /* The last pass has left no message that a waiter could take. */
-    SERVED_DISPATCHING,     /* It may have left messages that a holder has credit for. */
-    SERVED_AWAITING_CLAIMS, /* Ready messages may be for waiters that have not claimed them, or not returned.
-                             */
-    SERVED_DORMANT,         /* The queue only waits for its expiry, and passes leave it out. */
-    SERVED_CLOSED,          /* The queue is deleted or the term has ended, and it is freed. */
+    SERVED_OPENING,     /* served_queue_create is rebuilding the local state. */
+    SERVED_CAUGHT_UP,   /* The last pass has left no message that a waiter could take. */
+    SERVED_DISPATCHING, /* The last pass could not finish its deliveries, so a later one continues. */
+    /* Messages are kept for waiters that have yet to claim an offer, to reconnect to a new leader, or to
+     * finish the search for their selector. */
+    SERVED_AWAITING_CLAIMS,
+    SERVED_DORMANT, /* The queue is unused and only waits for its expiry. Passes leave it out. */
+    SERVED_CLOSED,  /* The queue is deleted or the term has ended, and it is freed. */
 };
 
 struct served_queue {
@@ -112,8 +117,8 @@ struct served_queue {
     uint64_t inherited_dead_lettered;
     struct queue_settings settings; /* Without its strings, and with only its own `ttl` (periods.h). */
     struct filter *filter;          /* May be NULL. */
-    uint64_t changed;               /* As in struct queue_meta. */
-    int64_t created_ms;             /* As in struct queue_meta. */
+    uint64_t changed;               /* The metadata_queues_version in which the queue last changed. */
+    int64_t created_ms;             /* The cluster's time at its creation. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
     struct queue_profile profile;
@@ -129,7 +134,7 @@ struct served_queue {
     struct {
         bool is_awaited;    /* A step has stopped at such a record since the last unreadable_end_wait. */
         uint64_t since_ns;  /* All passes since then have stopped at one. Otherwise it is 0. */
-    } unreadable;           /* See unreadable.h. */
+    } unreadable;           /* The wait for records that no replica can read (unreadable.h). */
     bool reports_usage;     /* Private to capacity.c. */
     uint64_t seen_removals; /* While it is dormant: the leader's `planned_removals` when that began. */
     bool has_moves;         /* The last pass had moving messages, or was still reading those behind them. */
@@ -154,8 +159,8 @@ struct served_queue {
         int64_t end;          /* The queue's end at the start. */
         int64_t timestamp_ms; /* Of the last message that was leased for the first time, or 0. */
         uint64_t leased_ns;
-    } replay;                  /* See replay.h. */
-    uint64_t stalled_since_ns; /* See is_stalled. 0 if the queue has made progress. */
+    } replay;                  /* Deliveries at the pace of the messages' times (replay.h). */
+    uint64_t stalled_since_ns; /* The start of a wait for the bucket, or 0 after any progress. */
     struct {
         unsigned rules; /* A bit for each rule that is not reported again before this time. */
         uint64_t until_ns;

@@ -24,8 +24,8 @@ struct settlement {
     enum message_outcome outcome;
     int64_t delay_ms;
     char *error;
-    int64_t done_below; /* As in QueueSettlement. */
-    bool spares_undelivered; /* Likewise. */
+    int64_t done_below;      /* With OUTCOME_DONE, all messages below this offset are settled too. */
+    bool spares_undelivered; /* With OUTCOME_DONE, messages that were never delivered stay. */
 };
 
 struct settle_request {

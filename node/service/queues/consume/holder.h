@@ -1,5 +1,6 @@
 /* A holder is a receiver's part in one queue log. It attaches to the log's leader, buffers the leased
- * messages, and repeats its settlements until they are committed. The receiver decides when it gets credit.
+ * messages, and repeats its *settlements*, such as acknowledgements and releases, until they are committed.
+ * The receiver (receiver.h), which serves one client's consumer, decides when the holder gets credit.
  *
  * A message passes through these sets:
  *
@@ -30,14 +31,14 @@ struct holder_owner {
     bool redelivers_in_order; /* The queue has that rule. */
     bool delays_detach;       /* Another receiver must return its messages first. */
     bool isolates_attempts;
-    bool is_lost;    /* As in struct session. */
+    bool is_lost;    /* The client's connection has ended without its request. */
     bool prefetches; /* The client has not asked for each poll. */
     bool is_consumer, is_exclusive, hands_over_on_cancel;
     bool is_failover, ignores_delays;
     enum selector_syntax selector_syntax;
     enum key_affinity affinity;
-    char *selector; /* Owned by the receiver; may be NULL. */
-    char *spread_name; /* Likewise. */
+    char *selector;    /* Owned by the receiver; may be NULL. */
+    char *spread_name; /* Orders failover consumers. Owned by the receiver; may be NULL. */
     int32_t priority;
     bool is_topic_consumer;
     bool has_dropped_settlements; /* A leader has rejected a holder that came back with some. */
@@ -51,14 +52,23 @@ struct holder_owner {
     const struct fair_hold *slot; /* The receiver's place among the consumers, which has its user. */
 };
 
-/* A holder passes through these states in order. Only HANDED_OVER is optional. The end of a connection
- * returns it from any state to the first one, and holder_end takes it to the last one. */
+/* holder_advance sends the requests, as far as the receiver's goal requires. Their results arrive from the
+ * leader.
+ *
+ *                 result              cancel               result
+ *      ATTACHING --------> ATTACHED --------> CANCELING --------> CANCELED --> [HANDED_OVER]
+ *
+ *                 detach              result             all is settled
+ *            ... --------> DETACHING --------> DETACHED ----------------> ENDED
+ *
+ * The end of a connection, or a temporary error, leads from any state but ENDED to ATTACHING. holder_end, or
+ * a permanent error, leads from any state to ENDED. */
 enum holder_state {
     HOLDER_ATTACHING,   /* It waits for a leader, or for the result of its attach. */
     HOLDER_ATTACHED,    /* It may ask for messages. */
     HOLDER_CANCELING,   /* Its cancel is pending, so messages may still arrive. */
     HOLDER_CANCELED,    /* The leader sends no more messages. */
-    HOLDER_HANDED_OVER, /* It keeps its leases, but has let a successor begin. */
+    HOLDER_HANDED_OVER, /* It keeps its leases, but lets the next single active consumer begin. */
     HOLDER_DETACHING,   /* Its detach, which returns the remaining leases, is pending. */
     HOLDER_DETACHED,    /* Only its settlements may be pending. */
     HOLDER_ENDED,       /* It has no connection and no settlements. */
@@ -74,7 +84,7 @@ struct receiver_holder {
     UT_hash_handle hh;
 
     uint32_t attachment;
-    uint64_t seek_epoch; /* As in QueueAttach. */
+    uint64_t seek_epoch; /* From the result of the last attach, or 0. Each seek raises the leader's. */
     struct state_machine state;
     struct log_request attach, poll;
     struct log_request leave; /* The cancel or the detach. */
@@ -89,13 +99,13 @@ struct receiver_holder {
     int64_t credit_messages, credit_bytes; /* Standing credit that is not known to be used. */
     uint32_t polled_messages;              /* The part of the pending poll that has not arrived. */
     unsigned polled_min_rank;              /* Of the latest poll. */
-    uint64_t polled_ns;                    /* Likewise. */
+    uint64_t polled_ns;                    /* When the latest poll was sent. */
     uint32_t room;                         /* The leader offers messages up to this number. */
     uint64_t offered_ns;                   /* When an offer arrived that awaits a response, or 0. */
     struct log_head head;
-    bool was_polled;                       /* Set by the result of a poll. */
-    uint64_t remaining;                    /* The ready messages that the last poll left. */
-    bool is_idle;                          /* The leader has no credit, and no message is on its way. */
+    bool was_polled;    /* Set by the result of a poll. */
+    uint64_t remaining; /* The ready messages that the last poll left. */
+    bool is_idle;       /* The leader has no credit, and no message is on its way. */
     bool poll_is_empty; /* The pending poll belongs to the drain, and has found nothing so far. */
     bool is_drained;    /* A poll without room has found nothing since holder_begin_drain. */
 
@@ -104,7 +114,7 @@ struct receiver_holder {
     bool is_reading; /* `reader` is in the first run. */
     size_t buffered_bytes;
     size_t pinned_bytes; /* The memory of the runs, and of the buffers that they are a part of. */
-    bool is_shedding;    /* See holder_shed. */
+    bool is_shedding;    /* The buffered messages have lost their bytes, and must be returned. */
     size_t last_attempt_runs;
     struct lease_set buffered;
     struct lease_set held;       /* Delivered and not settled. */

@@ -9,27 +9,31 @@
 #include "node/service/queues/publish/diversion.h"
 #include "node/service/queues/publish/publish_check.h"
 
-/* The life of a message. It usually takes only the top row.
+/* The life of a message. To *place* it is to choose its queue logs and pass it to their appenders. To
+ * *report* it is to give its outcome to the publisher's owner. It usually takes only the top row.
  *
  *      NEW ------------+--> STORING --> DONE --> REPORTED
- *       |              |                 ^          ^
- *       v              |                 |          |
- *      HELD -----------+                 |      ABANDONED
+ *       |              |                 ^
+ *       v              |                 |
+ *      HELD -----------+                 |
  *       ^ |                              |
  *       | v                              |
  *      CHECKING --> FAILED_IN_CHECK -----+
  *
- * A message that needs no append, as after an error, skips STORING. One that times out is reported
- * before it is DONE. It is then ABANDONED for as long as a check or an appender refers to it. */
+ * A message that needs no append, as after an error, skips STORING. A timeout reports a message before it is
+ * DONE, and so may the node's stop. The message must then outlive any check or appender that refers to it:
+ *
+ *      HELD --> REPORTED
+ *      CHECKING, FAILED_IN_CHECK or STORING --> ABANDONED --> REPORTED */
 enum publish_state {
     PUBLISH_NEW,             /* publisher_send is placing it. */
-    PUBLISH_HELD,            /* It waits in the publisher's `held` list (publisher_placing.c). */
-    PUBLISH_CHECKING,        /* It is held, and a check against contracts reads its `copy`. */
+    PUBLISH_HELD,            /* It cannot be placed yet. publisher_placing.c lists the causes. */
+    PUBLISH_CHECKING,        /* It is held, and a check against schemas reads its `copy`. */
     PUBLISH_FAILED_IN_CHECK, /* The node's stop has failed it, and the check still reads its `copy`. */
-    PUBLISH_STORING,         /* It has open appends. */
+    PUBLISH_STORING,         /* Some of its appenders have not responded yet. */
     PUBLISH_DONE,            /* Its outcome is known, and waits for the reports of earlier messages. */
-    PUBLISH_ABANDONED,       /* It has been reported, and no longer belongs to the publisher. */
-    PUBLISH_REPORTED,        /* Nothing refers to it, and it is freed. */
+    PUBLISH_ABANDONED,       /* It has been reported, but a check or an appender still refers to it. */
+    PUBLISH_REPORTED,        /* It has been reported, and is being freed. */
 };
 
 /* What becomes of a message if all of its queues are deleted or decline it. */
@@ -72,10 +76,10 @@ struct publisher_message {
     /* Facts from the placement with which it is stored. They do not change afterwards. */
     struct {
         bool is_topic, is_one_log;
-        bool may_decline;                       /* See placement_allows_declines. */
-        bool needs_queue, is_publish_subscribe; /* As in struct placement. */
+        bool may_decline;                       /* A queue's refusal of it need not be an error. */
+        bool needs_queue, is_publish_subscribe; /* With the first, it fails if all queues refuse it. */
         uint32_t partition;                     /* Of the one log. */
-        int64_t first_offset;                   /* Of the one log, as in struct append_target. */
+        int64_t first_offset;                   /* Clients see the one log's first record at this offset. */
     } target;
 
     /* What is known so far. The fields are as in struct publish_result. */
@@ -119,7 +123,7 @@ struct publisher {
     struct list full_node; /* In the router's `full_publishers` while publisher_is_full is true. */
     char *blocked_reason;
     bool reported_blocked;
-    bool has_failed; /* See stops_at_error. */
+    bool has_failed; /* An error has occurred with `stops_at_error`, so later messages are discarded. */
     bool is_destroyed;
 
     struct list held; /* The messages that are not placed yet, in order. */
@@ -129,9 +133,9 @@ struct publisher {
     struct cluster_op inbox_creation;
     uint64_t inbox_sequence;    /* The message for which that is pending, or 0. */
     uint64_t inbox_owner;       /* The subscriber_owner of its queue. */
-    struct id_map inbox_errors; /* See struct placement_history. They last until no message is held. */
+    struct id_map inbox_errors; /* Why an inbox was refused, by owner, until no message is held. */
     struct fifo_claim *claim;   /* May be NULL. It is for the first held message. */
-    bool has_omitted_copy;      /* See publisher_send_original. */
+    bool has_omitted_copy;      /* publisher_send_original has left out a queue. */
     struct {
         struct publisher_message *message; /* NULL unless one waits for memory for its copies. */
         size_t bytes;
