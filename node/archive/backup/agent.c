@@ -17,7 +17,11 @@
 
 enum { HOLD_MAX_MS = 2 * WAVE_MAX_MS, PLAN_TIMEOUT_MS = 10000 };
 
-/* The end of the controller's round, a later hold, and the timer lead from any state to IDLE. */
+/*            hold             release or collect              upload              response
+ *      IDLE ------> HOLDING --------------------> RELEASED --------> UPLOADING ----------> IDLE
+ *
+ * The end of the controller's round, a later hold, and the timer lead from any state to IDLE. An *image*
+ * describes the log of a replica that this node led during the hold. */
 enum {
     IDLE,      /* The node takes part in no round. */
     HOLDING,   /* It holds its proposals, unless that hold has expired. */

@@ -15,6 +15,8 @@
 
 enum { WAVE_MIN_MS = 10, WAVE_FACTOR = 4 };
 
+/* A request of the controller leads to HOLDING, the end of the last wave to RELEASING, and the response to
+ * IDLE. A new request first cancels the current one. */
 enum {
     IDLE,      /* No request is being served. */
     HOLDING,   /* A wave waits for the confirmations of its nodes. */

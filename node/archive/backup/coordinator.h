@@ -1,5 +1,9 @@
 /* The state that the files of the backup's coordinator share. The rest of the backup uses internal.h.
  *
+ * The coordinator runs on the controller. It writes *cuts*: numbered objects in the bucket that record where
+ * each log ended at one instant. A cut that is complete for all logs is a restore point. To get that instant,
+ * the conductor (conductor.c) makes each node's agent (agent.c) *hold*, that is, delay its Raft proposals.
+ *
  * The coordinator runs one *round* at a time. A round that makes a restore point takes this path:
  *
  *     PAUSED -> CHECKING -> HOLDING -> COLLECTING -> SURVEYING -> UPLOADING
@@ -11,9 +15,14 @@
  *     CHECKING -> CHANGING_CLAIM -> [RECORDING] -> PAUSED   a conflict with another cluster begins or ends
  *     CHECKING -> COUNTING -> [RECORDING] -> PAUSED         the cluster has been rolled back
  *     CHECKING -> [WRITING_SECTIONS] -> ANNOUNCING -> ...   a cut without new entries is due
+ *     CHECKING -> DISABLED -> CHECKING                      no backup is wanted at present
  *
- * A failure leads to PAUSED, and so does a round without news. Each state waits for one kind of operation,
- * whose callback leaves it. coordinator.c has the table of all transitions, and the invariants. */
+ * SURVEYING leads to RECORDING if it finds a conflict. UPLOADING and WRITING_CUT do so if the completed round
+ * requires a change of the metadata. A failure leads to PAUSED, and so does UPLOADING if nothing has changed
+ * since the last cut.
+ *
+ * A state ends in the callback of its last operation. coordinator.c has the table of all transitions, and the
+ * invariants. */
 #ifndef ARCHIVE_BACKUP_COORDINATOR_H
 #define ARCHIVE_BACKUP_COORDINATOR_H
 
@@ -35,13 +44,13 @@ enum round_state {
     ROUND_DISABLED,         /* The cluster should have no backup at present. The timer checks that again. */
     ROUND_CHECKING,         /* The newest cut is being read, to check the archive and its owner. */
     ROUND_HOLDING,          /* The conductor holds and releases the nodes. */
-    ROUND_COLLECTING,       /* The nodes send their reports. */
+    ROUND_COLLECTING,       /* The nodes report where their logs ended during the hold. */
     ROUND_SURVEYING,        /* The bucket is searched for signs that this cluster is a copy. */
     ROUND_UPLOADING,        /* The leaders upload the entries that the archive lacks. */
-    ROUND_WRITING_SECTIONS, /* The sections of a full cut are being written. */
+    ROUND_WRITING_SECTIONS, /* A full cut, which needs no earlier one, is being written in parts. */
     ROUND_ANNOUNCING,       /* The id of the cut is being committed to the metadata log. */
     ROUND_WRITING_CUT,      /* The object of the cut is being created. */
-    ROUND_CHANGING_CLAIM,   /* A claim on the archive is being written or deleted. */
+    ROUND_CHANGING_CLAIM,   /* The object that forbids deletions is being written or deleted. */
     ROUND_COUNTING,         /* Earlier cuts are being read, to count the records that a rollback has lost. */
     ROUND_RECORDING,        /* Any other change of the metadata is being committed. */
 };
@@ -93,7 +102,7 @@ struct backup_round {
     struct id_map images;       /* The reported ones by their group ids, for the survey. */
 };
 
-/* See rollback_count.c. */
+/* The search for the last cut that a rolled-back cluster shares with its archive (rollback_count.c). */
 struct rollback_count {
     uint64_t loss_id; /* That of the last attempt, which is repeated only after a failure of the bucket. */
     uint64_t low_cut; /* The last cut that is known to be the cluster's own or missing, or 0. */
@@ -144,7 +153,7 @@ struct backup_coordinator {
     uint64_t remote_boundary, next_remote_sweep_ms;
     struct archive_scrubber *scrubber;
     struct rollback_count rollback;
-    uint64_t next_loss_check_ms; /* See remote_losses.h. */
+    uint64_t next_loss_check_ms; /* When to check next for remote records that the bucket has lost. */
 };
 
 static inline const struct backup_options *options(const struct backup_coordinator *c)

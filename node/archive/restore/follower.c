@@ -5,11 +5,12 @@
  *   standby     IDLE -> LOADING_CATALOG -> [LOADING_METADATA] -> FILLING -> IDLE
  *   promotion   IDLE -> LOADING_CATALOG -> CLAIMING -> IDLE, on the controller; then the path of a restore
  *
- * Before a pass touches any log, PREPARING records that the directory is not sealed. When the job is replaced
- * or the node stops, RELEASING interrupts the pass.
+ * Before a pass touches any log, IDLE -> PREPARING -> IDLE records that the directory is not sealed. When the
+ * job is replaced or the node stops, RELEASING interrupts the pass and leads to IDLE. It waits for the worker
+ * of PREPARING or RECORDING_SEAL. A pass that finds nothing to do returns to IDLE early.
  *
- * A seal holds for one version of the host's metadata. The switch is
- * conditional on that version, so a node that sees a later one knows that it may unseal. */
+ * A seal holds for one version of the metadata of this cluster, the *host*. The switch is conditional on that
+ * version, so a node that sees a later one knows that it may unseal. */
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/catalog/reader.h"
 #include "node/archive/catalog/timeline.h"

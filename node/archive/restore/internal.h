@@ -1,8 +1,14 @@
-/* The parts of struct restore. Three state machines work together:
+/* The parts of struct restore. restore.h has the overview. Three state machines work together:
  *
- * - The job is in the metadata, and changes.c moves it through the phases of restore_view.h.
- * - Each node's follower (follower.c) works on the job. The controller's also claims the archive.
- * - Each node's struct restore (restore.c) watches the job, until the node switches to the restored data. */
+ * - The *job* is the restore or the standby of the whole cluster. It is in the metadata, and changes.c moves
+ *   it through the phases of restore_view.h.
+ * - Each node's follower (follower.c) downloads what the job needs. It is unrelated to a Raft follower. In a
+ *   promotion, the controller's follower also *claims* the archive: it writes a cut that fences the primary.
+ * - Each node's struct restore (restore.c) watches the job, until the node *switches*: it restarts on the
+ *   restored data.
+ *
+ * A *cut* is an object in the archive that records where each log ended at one instant. To *seal* the
+ * downloaded logs is to turn them into replicas, which must not change until the switch. */
 #ifndef ARCHIVE_RESTORE_INTERNAL_H
 #define ARCHIVE_RESTORE_INTERNAL_H
 

@@ -13,10 +13,11 @@
 
 enum { ACTIVE_CHECK_MS = 100, IDLE_CHECK_MS = 1000, SWITCH_NOTICE_MS = 300 };
 
+/* A node passes through these states in order. restore_close leads from any of them to CLOSING. */
 enum {
     WATCHING, /* The timer checks the job. */
     ORDERED,  /* The node knows from the job or from a peer that it must switch, and waits for `switch_ms`. */
-    SWITCHING, /* The owner is stopping the node for the switch. */
+    SWITCHING, /* `switch_now` has been called, and the node is stopping. */
     CLOSING,   /* The follower is being closed. */
 };
 
