@@ -14,7 +14,10 @@
  * - A doubt about the log's tail (recovery_doubt.h) is kept in the journal, because the log also changes it.
  * - A catch-up (recovery_catchup.h) has its own state machine. It and an attempt to patch a hole
  *   (recovery_patch.h) are objects that exist only while they run.
- * - A freeze (recovery_takeover.h) is a deadline. */
+ * - A freeze (recovery_takeover.h), which keeps the log unchanged before a takeover, is only a deadline.
+ *
+ * A *hole* is a damaged range inside the log, and a *patch* is a copy of that range from another replica. In
+ * a *takeover*, a surviving replica continues without its lost majority. */
 #ifndef CONSENSUS_RAFT_GROUP_STATES_H
 #define CONSENSUS_RAFT_GROUP_STATES_H
 
@@ -35,7 +38,9 @@ enum replica_lifecycle {
 /*   RECOVERING ------> RUNNING <------> RELOADING or TAKING_OVER
  *      |                  |
  *      v                  v
- *   AWAITING_PATCH <-- STOPPED */
+ *   AWAITING_PATCH <-- STOPPED
+ *
+ * Only an opening leads to AWAITING_PATCH. It passes through STOPPED if libraft's start finds the hole. */
 enum replica_activity {
     ACTIVITY_RECOVERING, /* The log is being opened and checked, or that has failed. */
     /* libraft is started. A new replica runs while it is still opening and writes its first entry. */
@@ -48,7 +53,10 @@ enum replica_activity {
     ACTIVITY_AWAITING_PATCH,
 };
 
-/*   UNCHECKED -> any other state        INTACT <--> CORRUPT --> WIPED <--> INTACT
+/*   UNCHECKED --> any other state       when the log opens
+ *   INTACT --> CORRUPT                  when damage is found, or the log is discarded
+ *   INTACT or CORRUPT --> WIPED         when an empty replica turns out to be in an existing Raft group
+ *   CORRUPT or WIPED --> INTACT         when a leader has repaired it, or the loss is accepted
  *
  * The journal stores this state. recovery_repair.c describes how it restricts elections, and how it ends. */
 enum replica_integrity {
@@ -58,11 +66,13 @@ enum replica_integrity {
     INTEGRITY_WIPED,     /* It began empty in an existing Raft group, so votes may be lost too. */
 };
 
-/*   UNCLASSIFIED -> any other state     UNINITIALIZED --> REFILLING --> JOINED
- *                                             |                           ^
- *                                             +---------------------------+
+/*   UNCLASSIFIED --> any other state    when the log opens
+ *   UNINITIALIZED --> JOINED            when it stores entries as a founder of the cluster
+ *   UNINITIALIZED --> REFILLING         when it becomes wiped or corrupt
+ *   REFILLING --> JOINED                when a leader has repaired it
  *
- * Only a replica with `detects_wiped_disk` can be uninitialized or refilling (recovery_uninitialized.c). */
+ * Only a replica with `detects_wiped_disk`, which is that of the metadata log, can be uninitialized or
+ * refilling (recovery_uninitialized.c). */
 enum replica_joining {
     JOINING_UNCLASSIFIED,  /* The log has not been examined yet. */
     JOINING_UNINITIALIZED, /* The node is empty. Either the cluster is new, or the disk was replaced. */

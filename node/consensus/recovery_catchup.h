@@ -24,8 +24,12 @@ struct fetched_suffix {
     uint64_t sequence;   /* Journal position of the record. */
 };
 
-/* Each chunk takes the path PAUSED -> QUEUED -> THROTTLED -> FETCHING -> STORING -> PAUSED. The catch-up is
- * freed when it is done or aborted, in any state. */
+/* Each chunk takes the path PAUSED -> QUEUED -> THROTTLED -> FETCHING -> STORING -> PAUSED, except that:
+ * - AWAITING_JOURNAL precedes QUEUED until the journal has the struct fetched_suffix.
+ * - QUEUED returns to PAUSED while the disk is full.
+ * - FETCHING skips STORING if the response has nothing to append, as when the leader is busy.
+ *
+ * The catch-up is freed when it is done or aborted, in any state. */
 enum catchup_state {
     CATCHUP_PAUSED,           /* `timer` starts the next step. */
     CATCHUP_AWAITING_JOURNAL, /* The record of the fetched suffix is not durable yet. */
