@@ -20,14 +20,21 @@ struct owned_protocol {
 
 /* The life cycle of a member. It can be removed in any state, after the response to its waiting request.
  *
- *             JoinGroup             response             SyncGroup             response
- *    NEW -----------------> JOINING --------> JOINED -----------------> SYNCING --------> SYNCED
- *                              ^ ^            |    ^                                      |  | ^
- *                              | +- JoinGroup +    +--- a generation starts without it ---+  | | response
- *                              |                                                   JoinGroup v |
- *                              +-------------------- a generation starts ---------------- REJOINING
+ *            JoinGroup            response           SyncGroup            response
+ *    NEW --------------> JOINING ----------> JOINED -----------> SYNCING ----------> SYNCED
  *
- * A stable group responds to SyncGroup immediately, so its members skip SYNCING. */
+ * A member *owes* a SyncGroup from the start of a generation until it sends one. REJOINING differs from
+ * JOINING only in that nothing is owed. A response may be an error. The other transitions are:
+ *
+ *    JOINED    -> JOINING     JoinGroup
+ *    SYNCED    -> REJOINING   JoinGroup
+ *    REJOINING -> JOINING     A generation starts. The response follows immediately.
+ *    REJOINING -> SYNCED      A response without a new generation, as after a static member's restart.
+ *    SYNCED    -> JOINED      A generation starts without the JoinGroup of this static member.
+ *    SYNCED    -> SYNCING     A repeated SyncGroup.
+ *    JOINED    -> SYNCED      SyncGroup in a stable group, which responds immediately.
+ *    JOINING   -> REJOINING   The same while a JoinGroup waits.
+ *    NEW       -> SYNCED      The member is loaded from the table. */
 enum classic_member_state {
     CLASSIC_MEMBER_NEW,       /* It is about to join, or is loaded from the table and becomes SYNCED. */
     CLASSIC_MEMBER_JOINING,   /* Its JoinGroup waits, and it will owe a SyncGroup. */
@@ -51,7 +58,7 @@ struct classic_member {
     size_t protocol_count;
     size_t metadata_bytes; /* Size of the member's latest JoinGroup, from classic_join_size. */
     struct owned_bytes assignment;
-    int32_t generation; /* If not 0, it replaces the group's until the next one; see ClassicMember. */
+    int32_t generation; /* If not 0, it is kept from a KIP-848 group, and valid until the next generation. */
     uint64_t last_seen_ms;
     UT_hash_handle by_id, by_instance;
 };

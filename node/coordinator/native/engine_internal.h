@@ -28,16 +28,21 @@ struct poller {
 /* How the coordinator reaches a member. The member's partitions are not part of this state, because they are
  * committed (struct member_assignment). The session is freed when the member's removal commits.
  *
- *                            join               the connection is lost
- *    native member:  NEW ----------> CONNECTED <----------------------> DISCONNECTED <--- NEW, from the table
- *                                                        join
- *                            join                  join or report
- *    Kafka member:   NEW ----------> POLLING <------------------------- INHERITED <------ NEW, from the table
+ * A native member has a connection, on which the coordinator pushes. A Kafka member polls with heartbeats,
+ * which may *report* the partitions that it owns.
  *
- * A join can also cross between the rows, if it reuses the id of a member that the same transition replaces.
- */
+ *    native member:  NEW or DISCONNECTED -> CONNECTED   A join commits.
+ *                    CONNECTED -> DISCONNECTED          The connection is lost.
+ *                    NEW -> DISCONNECTED                A new coordinator loads it, or its join commits after
+ *                                                       the loss of the connection.
+ *    Kafka member:   NEW -> POLLING                     A join commits, or its classic group is converted.
+ *                    NEW -> INHERITED                   A new coordinator loads it.
+ *                    INHERITED -> POLLING               A join commits, or a report arrives.
+ *
+ * A join may also repeat a state, or change the kind of a member by reusing the id of one that it replaces.
+ * The table therefore forbids only a return to NEW or INHERITED. */
 enum member_session_state {
-    MEMBER_SESSION_NEW,
+    MEMBER_SESSION_NEW,          /* It has just been created, and leaves this state within the same call. */
     MEMBER_SESSION_CONNECTED,    /* The engine pushes assignments. The session timeout runs. */
     MEMBER_SESSION_DISCONNECTED, /* The member keeps its partitions until the grace period ends. */
     MEMBER_SESSION_POLLING,      /* Responses carry the assignments. The session timeout runs. */
@@ -57,8 +62,8 @@ struct member_session {
     uint64_t lost_ms;  /* Time at which the connection was lost. */
     uint64_t grace_ms; /* Time for which the member may stay disconnected. */
     uint64_t revoking_since_ms;
-    int64_t revoking_epoch; /* The epoch of the revocation that began at revoking_since_ms. */
-    int64_t reported_epoch; /* Of the last report during a revocation, or NO_REPORT_EPOCH. */
+    int64_t revoking_epoch;          /* The epoch of the revocation that began at revoking_since_ms. */
+    int64_t reported_epoch;          /* Of the last report during a revocation, or NO_REPORT_EPOCH. */
     struct partition_set still_held; /* Revoked partitions that the member held at its last report. */
     int64_t pushed_epoch;
     bool pushed_stable;
