@@ -8,12 +8,15 @@
  *   peers/       The peer table, and which nodes are down or have a slow disk.
  *   clock/       The cluster time.
  *   recovery/    Reports of lost records, and the recovery from a lost majority.
- *   replicas/    The reconciler, which makes the local replicas match the metadata, and the leadership
- * policy. role/        What a primary, a standby and a paused cluster may do. routing/     The lease under
- * which a node routes by its metadata. operations/  The sender's side of a change of the metadata. upgrade/
- * Raising the feature level. nodes/       Joining and leaving, as the node and the operator see it. moves/
- * Requests to move partitions, and the rate of moves. controller/  Validates and proposes the changes. It
- * runs on the leader of the metadata log. balancer/    Moves replicas without a request.
+ *   replicas/    The reconciler, which makes the local replicas match the metadata. The leadership policy.
+ *   role/        What a primary, a standby and a paused cluster may do.
+ *   routing/     The lease under which a node routes by its metadata.
+ *   operations/  The sender's side of a change of the metadata.
+ *   upgrade/     Raising the feature level.
+ *   nodes/       Joining and leaving, as the node and the operator see it.
+ *   moves/       Requests to move partitions, and the rate of moves.
+ *   controller/  Validates and proposes the changes. It runs on the leader of the metadata log.
+ *   balancer/    Moves replicas without a request.
  *
  * The files of this folder come last. Each module has its own state, which cluster.c allocates.
  *

@@ -312,10 +312,10 @@ bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id);
 
 /* A voter never becomes a learner: remove it, and add it again. */
 enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
-/* Starts a change of one member (thesis 4.1). Proposals are accepted
- * meanwhile, but wait until the change is committed, and normally for at most 50 ms before that. The change
- * may still be given up, so the caller checks the members again on `members_changed`. Returns 0 or one of
- * these errors: ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.
+/* Starts a change of one member (thesis 4.1). Proposals are accepted meanwhile, but wait until the change is
+ * committed, and normally for at most 50 ms before that. The change may still be given up, so the caller
+ * checks the members again on `members_changed`. Returns 0 or one of these errors:
+ *   ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.
  *   ERR_CONFLICT           Another change is in progress.
  *   ERR_INVALID_ARGUMENT   The change does not fit the node's role, or it would remove this leader.
  *   ERR_UNREACHABLE        The learner is not ready (raft_group_replica_is_ready).

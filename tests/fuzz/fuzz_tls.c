@@ -2,9 +2,10 @@
  *
  * Two real TLS streams are connected in memory. The input describes an attacker between them:
  *
- *   byte 0     bit 0: use a pre-shared key; bit 1: the victim is the client; bit 2: overwrite, instead of
- * insert bytes 1-2  the position in the victim's input byte 3     the size of the victim's reads, minus 1 the
- * rest   the bytes to put there
+ *   byte 0     bit 0: use a pre-shared key; bit 1: the victim is the client; bit 2: overwrite, not insert
+ *   bytes 1-2  the position in the victim's input
+ *   byte 3     the size of the victim's reads, minus 1
+ *   the rest   the bytes to put there
  *
  * The victim must deliver only what the other side sent, and a TLS error must have a reason. */
 #include "node/base/assert.h"
