@@ -248,7 +248,8 @@ int batch_builder_finish_copy(struct batch_builder *b, int64_t base_offset, int3
     return rc;
 }
 
-bool records_filter(const void *records, size_t size, header_filter_fn *filter, void *data, struct bytes *out)
+bool records_filter(const void *records, size_t size, int64_t base_timestamp_ms, header_filter_fn *filter,
+                    void *data, struct bytes *out)
 {
     const unsigned char *uncopied = records;
     struct record_header *headers = NULL;
@@ -262,10 +263,12 @@ bool records_filter(const void *records, size_t size, header_filter_fn *filter, 
         struct record record = {0};
         if (f.header_count == 0 || !record_decode(&f, &headers, &capacity, &record))
             continue;
+        (void)__builtin_add_overflow(base_timestamp_ms, f.timestamp_delta, &record.timestamp_ms);
+
         bytes_clear(&scratch);
         struct record_header *kept = (void *)bytes_extend(&scratch, record.header_count * sizeof *kept);
         size_t count = filter(data, &record, kept);
-        if (count < record.header_count) {
+        if (count < record.header_count || memcmp(kept, record.headers, count * sizeof *kept) != 0) {
             bytes_append(out, uncopied, (size_t)(start - uncopied));
             put_record(out, f.offset_delta, f.timestamp_delta, f.key, f.key_size, f.value, f.value_size, kept,
                        count);

@@ -146,12 +146,13 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
                         struct record_limits limits, struct record_visitor *visitor,
                         struct batch_timestamps *timestamps, bool *has_restricted, struct error *error);
 
-/* Copies the headers that stay to `kept`, which has space for all, and returns their number. */
+/* Copies the headers that stay to `kept`, which has space for all, and returns their number. It may replace a
+ * value with one that is no longer and lasts until the next call. */
 typedef size_t header_filter_fn(void *data, const struct record *record, struct record_header *kept);
 
-/* Passes each of the uncompressed, well-formed records to `filter`. Returns false if all headers stay, and
- * has then copied nothing. Otherwise appends all records to `out`, where they take fewer bytes. */
-bool records_filter(const void *records, size_t size, header_filter_fn *filter, void *data,
-                    struct bytes *out);
+/* Passes each of the uncompressed, well-formed records to `filter`. Returns false if all headers stay as they
+ * are, and has then copied nothing. Otherwise appends all records to `out`, where they take no more bytes. */
+bool records_filter(const void *records, size_t size, int64_t base_timestamp_ms, header_filter_fn *filter,
+                    void *data, struct bytes *out);
 
 #endif

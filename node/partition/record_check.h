@@ -33,7 +33,8 @@ struct record_check {
 /* A higher layer's rule for the reserved headers of a client's batch. */
 struct header_check {
     /* Works like records_filter. It runs in each pass over a batch with such a header, on any thread. */
-    bool (*filter)(struct header_check *check, const void *records, size_t size, struct bytes *out);
+    bool (*filter)(struct header_check *check, const void *records, size_t size, int64_t base_timestamp_ms,
+                   struct bytes *out);
     /* Runs on the event loop after each complete pass. Returns 0 or an error. */
     int (*authorize)(struct header_check *check, struct error *error);
 };

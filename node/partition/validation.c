@@ -255,11 +255,11 @@ static bool parsing_exceeds(const struct records *records, size_t max_bytes)
     return false;
 }
 
-/* Returns true if the check has removed headers. The records are then its result. */
-static bool filter_headers(struct records *records, struct header_check *check)
+/* Returns true if the check has removed or changed headers. The records are then its result. */
+static bool filter_headers(struct records *records, int64_t base_timestamp_ms, struct header_check *check)
 {
     struct bytes filtered = {0};
-    if (!check->filter(check, records->data, records->size, &filtered))
+    if (!check->filter(check, records->data, records->size, base_timestamp_ms, &filtered))
         return false;
     bytes_close(&records->decompressed);
     *records = (struct records){filtered.data, filtered.size, filtered, records->portable};
@@ -294,7 +294,8 @@ static int check_and_convert(struct validation *v, const struct slice *batch, st
     bool needs_filter = has_restricted && options->header_check != NULL;
     if (needs_filter && records->size > records_bytes_max(options, 2))
         return reject_expansion(records_bytes_max(options, 2), error);
-    bool is_filtered = needs_filter && filter_headers(records, options->header_check);
+    bool is_filtered =
+        needs_filter && filter_headers(records, v->header.base_timestamp_ms, options->header_check);
     if (is_filtered || codec != batch_codec_of(&v->header) || !records->portable)
         return options->effort_bytes != 0 && codec != BATCH_NONE
                    ? VALIDATION_GAVE_UP

@@ -271,7 +271,8 @@ size_t record_run_to_batch(const struct record_run *run, const void *bytes, size
     struct record_header bcc;
     struct bytes visible = {0};
     /* Only the readers of a topic ask for batches, and of their logs only the inbox has the header. */
-    if (run->first_offset >= INBOX_FIRST_OFFSET && records_filter(bytes, size, take_bcc, &bcc, &visible)) {
+    if (run->first_offset >= INBOX_FIRST_OFFSET &&
+        records_filter(bytes, size, run->base_timestamp_ms, take_bcc, &bcc, &visible)) {
         bytes = visible.data;
         size = visible.size;
     }

@@ -419,7 +419,7 @@ static void note_caught_up(struct archive_follower *f)
     const int64_t state_ms = timeline_timestamp(h->timeline, archive_state_time_ms(h));
     int64_t current_ms = f->history.newest->number == h->number
                              ? f->listed_ms
-                             : timestamp_to_deadline(options(f)->cluster, state_ms);
+                             : deadline_convert(deadline_converter_of(options(f)->cluster), state_ms);
     f->report.has_caught_up = true;
     f->report.restore_point_ms = state_ms;
     f->report.is_final = f->history.newest->is_final;

@@ -9,16 +9,21 @@ static bool is_instant(int64_t ms)
     return ms > 0 && saved_time_is_in_range(ms);
 }
 
-int64_t timestamp_to_deadline(const struct cluster *c, int64_t timestamp_ms)
+struct deadline_converter deadline_converter_of(const struct cluster *c)
 {
-    return is_instant(timestamp_ms) ? max_i64(timestamp_ms + cluster_time_lead_ms(c), 1) : timestamp_ms;
+    return (struct deadline_converter){cluster_time_lead_ms(c)};
+}
+
+int64_t deadline_convert(struct deadline_converter converter, int64_t timestamp_ms)
+{
+    return is_instant(timestamp_ms) ? max_i64(timestamp_ms + converter.lead_ms, 1) : timestamp_ms;
 }
 
 int64_t timestamp_to_time(const struct cluster *c, int64_t timestamp_ms, enum stamped_by by)
 {
     const struct wall_steps *steps = cluster_wall_steps(c);
     if (steps->count == 0 || !is_instant(timestamp_ms))
-        return timestamp_to_deadline(c, timestamp_ms);
+        return deadline_convert(deadline_converter_of(c), timestamp_ms);
 
     const int64_t now_ms = cluster_time_ms(c), wall_ms = now_ms - cluster_time_lead_ms(c);
     int64_t age_ms = wall_steps_age_ms(steps, wall_ms, timestamp_ms);

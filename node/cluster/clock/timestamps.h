@@ -23,8 +23,12 @@ enum stamped_by { STAMPED_BY_CLUSTER, STAMPED_BY_PRODUCER };
 int64_t timestamp_to_time(const struct cluster *c, int64_t timestamp_ms, enum stamped_by by);
 /* Returns the timestamp to show for a past or future time. */
 int64_t timestamp_of_time(const struct cluster *c, int64_t time_ms);
-/* Returns the time of a deadline that a client has just sent. */
-int64_t timestamp_to_deadline(const struct cluster *c, int64_t timestamp_ms);
+/* Converts deadlines that a client has just sent. It is a value, so a worker thread may use it. */
+struct deadline_converter {
+    int64_t lead_ms;
+};
+struct deadline_converter deadline_converter_of(const struct cluster *c);
+int64_t deadline_convert(struct deadline_converter converter, int64_t timestamp_ms);
 /* Returns a timestamp, at least 0, below which every record is older than `age_ms`. */
 int64_t timestamp_older_than(const struct cluster *c, int64_t age_ms, enum stamped_by by);
 /* Returns true if a later record may have a much lower timestamp, because the wall time has stepped back. */

@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/queues/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
+#include "node/service/data/due_times.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subject_access.h"
 #include "proto/error.h"
@@ -206,7 +207,9 @@ struct batch_admission {
     struct header_rights rights;
     struct batch_subjects *subjects; /* NULL if they need no right. */
     int64_t dedup_window_ms;
-    struct error *rejection; /* Of the first rejected record, which fails the batch; or NULL. */
+    struct deadline_converter converter;
+    struct due_times converted; /* Of the current record. */
+    struct error *rejection;    /* Of the first rejected record, which fails the batch; or NULL. */
     bool is_copy;
     char user[USER_NAME_MAX + 1];
 };
@@ -231,6 +234,8 @@ static size_t filter_record(void *data, const struct record *record, struct reco
     for (size_t i = 0; i < admitted; i++)
         if (admission_stores(&kept[i]))
             kept[count++] = kept[i];
+    if (!a->is_copy)
+        due_times_convert(&a->converted, a->converter, kept, count, record->timestamp_ms, 0);
 
     if (a->rejection == NULL && !a->is_copy) {
         struct error error;
@@ -244,14 +249,15 @@ static size_t filter_record(void *data, const struct record *record, struct reco
     return count;
 }
 
-static bool filter_batch(struct header_check *check, const void *records, size_t size, struct bytes *out)
+static bool filter_batch(struct header_check *check, const void *records, size_t size,
+                         int64_t base_timestamp_ms, struct bytes *out)
 {
     struct batch_admission *a = container_of(check, struct batch_admission, check);
     if (a->subjects != NULL) {
         bytes_clear(&a->subjects->names);
         a->subjects->count = 0;
     }
-    return records_filter(records, size, filter_record, a, out);
+    return records_filter(records, size, base_timestamp_ms, filter_record, a, out);
 }
 
 static int authorize_batch(struct header_check *check, struct error *error)
@@ -287,6 +293,7 @@ struct header_check *batch_admission_create(const struct session *session, const
         a->rights.user = strcpy(a->user, a->rights.user);
     a->rejection = NULL;
     a->dedup_window_ms = topic->config.dedup_window_ms;
+    a->converter = deadline_converter_of(session->service->cluster);
     a->is_copy = is_copy;
     a->subjects = NULL;
     if (guards_subjects(session, topic)) {

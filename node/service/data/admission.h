@@ -46,7 +46,8 @@ bool admission_stores(const struct record_header *header);
 int admission_authorize_subjects(const struct session *session, const struct topic_meta *topic,
                                  const struct record *record, bool is_captured, struct error *error);
 
-/* Returns a check that does all of the above for one produced batch. It may outlive its arguments. */
+/* Returns a check that does all of the above for one produced batch, and converts its due times (due_times.h)
+ * unless a migration copies it. It may outlive its arguments. */
 struct header_check *batch_admission_create(const struct session *session, const struct topic_meta *topic,
                                             bool is_copy);
 void batch_admission_destroy(struct header_check *check);

@@ -55,24 +55,40 @@ static void set_config(const char *name, const char *value)
         client_run(&client, NULL, "alterTopic", "{'topic': 't', 'settings': {'%s': '%s'}}", name, value), 0);
 }
 
-/* Produces a record with this timestamp and returns the error code. */
-static int produce_at(int64_t timestamp_ms, int64_t *append_time_ms)
+/* Produces and closes the batch, and returns the error code. */
+static int produce_batch(struct bytes *batch, int64_t *append_time_ms)
 {
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
-    struct bytes batch;
-    bytes_init(&batch);
-    make_batch(&batch, "r", 1, timestamp_ms);
     request.topic_id = topic_id_field(topic_id);
     request.partition = partition;
     request.acks = -1;
-    Flotilla__ProduceResponse *response = client_call(&client, FRAME_PRODUCE, &request.base, batch.data,
-                                                      batch.size, &flotilla__produce_response__descriptor);
+    Flotilla__ProduceResponse *response = client_call(&client, FRAME_PRODUCE, &request.base, batch->data,
+                                                      batch->size, &flotilla__produce_response__descriptor);
     int error = response->status->error;
     if (append_time_ms != NULL)
         *append_time_ms = response->log_append_time_ms;
     flotilla__produce_response__free_unpacked(response, NULL);
-    bytes_close(&batch);
+    bytes_close(batch);
     return error;
+}
+
+static int produce_at(int64_t timestamp_ms, int64_t *append_time_ms)
+{
+    struct bytes batch = {0};
+    make_batch(&batch, "r", 1, timestamp_ms);
+    return produce_batch(&batch, append_time_ms);
+}
+
+static int produce_with(int64_t timestamp_ms, const struct record_header *headers, size_t count)
+{
+    const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    struct batch_builder builder;
+    struct bytes batch = {0};
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, timestamp_ms, NULL, 0, "v", 1, headers, count);
+    assert_int_equal(batch_builder_finish_into(&builder, &options, &batch), 0);
+    batch_builder_close(&builder);
+    return produce_batch(&batch, NULL);
 }
 
 static int commit(void)
@@ -447,6 +463,35 @@ static void test_expiry_times_follow_the_majority_of_clocks(void **state)
     }
 }
 
+/* A batch is stored as its producer has encoded it, and does not pass the router of the queues. */
+static void test_due_times_of_a_producer_follow_the_majority_of_clocks(void **state)
+{
+    open_cluster(3);
+    *state = &cluster;
+    for (unsigned q = 0; q < QUEUES; q++)
+        CALL("putQueue", "{'queue': 'q%u', 'settings': {'topic': 't', 'dead-letter': 'drop'}}", q);
+
+    for (int64_t ms = 2 * HOUR_MS; ms >= -2 * HOUR_MS; ms -= 4 * HOUR_MS) {
+        step_majority(ms - error_ms);
+        const int64_t wall_ms = true_time_ms() + error_ms;
+        char due[24], expires[24];
+        snprintf(due, sizeof due, "%" PRId64, wall_ms + SHORT_MS);
+        snprintf(expires, sizeof expires, "%" PRId64, wall_ms + 2 * SHORT_MS);
+        const struct record_header headers[] = {
+            {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)due, strlen(due)},
+            {HEADER_EXPIRES, strlen(HEADER_EXPIRES), (const unsigned char *)expires, strlen(expires)}};
+        assert_int_equal(produce_with(wall_ms, headers, 2), 0);
+
+        run_for_ms(SHORT_MS * 3 / 4);
+        assert_int_equal(count_each("ready"), 0);
+        for (unsigned i = 0; i < 3; i++) {
+            run_for_ms(SHORT_MS / 2);
+            assert_int_equal(count_each("ready"), i < 2);
+        }
+        assert_int_equal(count_each("delayed"), 0);
+    }
+}
+
 enum { AGE_MS = 12000 };
 
 /* A record ages by retention, by a stream's maximum age, and by the TTL of the queues on the last topic. */
@@ -621,6 +666,7 @@ int main(void)
         cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
         cmocka_unit_test_teardown(test_queues_keep_time_when_most_clocks_step, tear_down),
         cmocka_unit_test_teardown(test_expiry_times_follow_the_majority_of_clocks, tear_down),
+        cmocka_unit_test_teardown(test_due_times_of_a_producer_follow_the_majority_of_clocks, tear_down),
         cmocka_unit_test_teardown(test_append_times_age_by_the_cluster_time, tear_down),
         cmocka_unit_test_teardown(test_producers_times_age_by_the_earlier_time, tear_down),
         cmocka_unit_test_teardown(test_append_times_follow_the_majority_of_clocks, tear_down),

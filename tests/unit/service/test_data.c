@@ -137,7 +137,7 @@ static int admit(struct bytes *encoded, bool is_copy)
     const struct topic_meta topic = {0};
     struct header_check *check = batch_admission_create(&sessions[leader], &topic, is_copy);
     struct bytes records = {0};
-    if (check->filter(check, encoded->data + BATCH_HEADER_SIZE, encoded->size - BATCH_HEADER_SIZE,
+    if (check->filter(check, encoded->data + BATCH_HEADER_SIZE, encoded->size - BATCH_HEADER_SIZE, 0,
                       &records)) {
         encoded->size = BATCH_HEADER_SIZE;
         bytes_append(encoded, records.data, records.size);

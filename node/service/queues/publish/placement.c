@@ -68,42 +68,6 @@ static void set_record(struct placement_attempt *a, struct record record)
     a->request.size = a->placement->size;
 }
 
-/* Returns the first header of this name and stores its time, or returns NULL if it has none. */
-static struct record_header *find_time(struct placer *p, const char *name, int64_t *time_ms)
-{
-    struct record_header *headers = (struct record_header *)p->headers.data;
-    size_t count = p->headers.size / sizeof *headers, i = 0;
-    while (i < count && !is_named(&headers[i], name))
-        i++;
-    return i < count && message_header_number(&headers[i], time_ms) && *time_ms != 0 ? &headers[i] : NULL;
-}
-
-static void set_time(struct record_header *header, int64_t time_ms, char *text, size_t text_size)
-{
-    header->value = (const unsigned char *)text;
-    header->value_size = (size_t)snprintf(text, text_size, "%" PRId64, time_ms > 0 ? time_ms : 1);
-}
-
-/* HEADER_DUE is stored as a cluster time. HEADER_EXPIRES stands for a lifetime from the greater of that
- * number and the timestamp (struct message_facts), so it moves with that start. */
-static void convert_times(struct placer *p, int64_t timestamp_ms, int64_t delay_ms)
-{
-    int64_t due_ms = 0, expires_ms;
-    struct record_header *due = find_time(p, HEADER_DUE, &due_ms);
-    if (due == NULL && (delay_ms <= 0 || __builtin_add_overflow(timestamp_ms, delay_ms, &due_ms)))
-        return;
-    const int64_t deadline_ms = timestamp_to_deadline(p->router->service->cluster, due_ms);
-    if (deadline_ms == due_ms)
-        return;
-    if (due != NULL)
-        set_time(due, deadline_ms, p->due, sizeof p->due);
-
-    struct record_header *expires = find_time(p, HEADER_EXPIRES, &expires_ms);
-    const int64_t shift_ms = max_i64(timestamp_ms, deadline_ms) - max_i64(timestamp_ms, due_ms);
-    if (expires != NULL && !__builtin_add_overflow(expires_ms, shift_ms, &expires_ms))
-        set_time(expires, expires_ms, p->expires, sizeof p->expires);
-}
-
 static int64_t time_of(const struct placer *p, const struct record *record)
 {
     return timestamp_to_time(p->router->service->cluster, record->timestamp_ms, STAMPED_BY_CLUSTER);
@@ -128,7 +92,9 @@ static void build_record(struct placement_attempt *a)
             bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
     a->request.time_ms = time_of(p, &record);
     if (a->claimed == NULL)
-        convert_times(p, record.timestamp_ms, pub->delay_ms);
+        due_times_convert(&p->converted, deadline_converter_of(p->router->service->cluster),
+                          (struct record_header *)p->headers.data,
+                          p->headers.size / sizeof(struct record_header), record.timestamp_ms, pub->delay_ms);
     if (pub->exchange[0] != '\0')
         add_header(&p->headers, HEADER_EXCHANGE, pub->exchange);
     if (!a->is_imported && !routing_key_is_implied(a))

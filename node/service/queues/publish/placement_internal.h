@@ -4,6 +4,7 @@
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 
 #include "node/queue/routing/route.h"
+#include "node/service/data/due_times.h"
 #include "node/service/queues/publish/placement.h"
 #include <string.h>
 
@@ -11,15 +12,16 @@ struct placer {
     struct queue_router *router;
     struct route_result route;
     struct fan_out *fan_out;
-    struct bytes headers;   /* An array of struct record_header. */
-    struct bytes admitted;  /* An array of struct record_header. */
-    struct bytes bcc;       /* The value of HEADER_BCC. */
-    struct bytes keys;      /* An array of pointers to the routing keys. */
-    struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
-    struct bytes targets;   /* An array of struct append_target. */
-    struct bytes contracts; /* An array of struct contract_owner. */
+    struct bytes headers;           /* An array of struct record_header. */
+    struct bytes admitted;          /* An array of struct record_header. */
+    struct bytes bcc;               /* The value of HEADER_BCC. */
+    struct bytes keys;              /* An array of pointers to the routing keys. */
+    struct bytes cc_text;           /* The values of HEADER_CC, each with a terminating zero. */
+    struct bytes targets;           /* An array of struct append_target. */
+    struct bytes contracts;         /* An array of struct contract_owner. */
     struct bytes declines, reasons; /* An array of struct decline, and the texts of that. */
-    char due[24], expires[24], ttl[24], delayed_until[24];
+    struct due_times converted;
+    char due[24], ttl[24], delayed_until[24];
     struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
     struct bytes copy_headers;
     struct error error; /* Of the last rejection or decline. */
@@ -40,9 +42,9 @@ struct placement_attempt {
     const struct placement_history *history;
     struct route_request request;
     struct placement *placement;
-    bool is_imported;              /* See HEADER_IMPORT. */
-    int64_t exchange_delay_ms;     /* Of the subscription that is being added. */
-    int first_decline;             /* The error code that belongs to the placer's first reason. */
+    bool is_imported;          /* See HEADER_IMPORT. */
+    int64_t exchange_delay_ms; /* Of the subscription that is being added. */
+    int first_decline;         /* The error code that belongs to the placer's first reason. */
 };
 
 static inline bool is_named(const struct record_header *header, const char *name)
