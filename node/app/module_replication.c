@@ -169,6 +169,7 @@ static int create_broker(struct module_start *s)
                                            .logger = n->logger,
                                            .metrics = &n->metrics,
                                            .consensus = n->consensus,
+                                           .reserve = n->reserve,
                                            .throttle = &n->throttle,
                                            .remote = n->service.remote,
                                            .data_dir = n->data_dir,

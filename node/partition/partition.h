@@ -22,6 +22,7 @@
 #include "node/partition/transactions/isolation.h"
 #include "node/storage/throttle.h"
 
+struct disk_reserve;
 struct partition;
 struct remote_store;
 struct broker;
@@ -47,8 +48,9 @@ struct broker_options {
     struct logger *logger;
     struct metrics *metrics;
     struct consensus *consensus;
-    struct throttle *throttle;   /* Limits scrubbing and fetches that read from disk. */
-    struct remote_store *remote; /* May be NULL if no partition has a remote log. */
+    const struct disk_reserve *reserve; /* May be NULL. */
+    struct throttle *throttle;          /* Limits scrubbing and fetches that read from disk. */
+    struct remote_store *remote;        /* May be NULL if no partition has a remote log. */
     struct data_dir *data_dir;
     struct journal *journal; /* Has the scrubber's position, and the record of a replica to erase. */
     uint64_t cache_bytes;    /* Size of each partition's tail cache. */

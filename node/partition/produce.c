@@ -10,6 +10,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_users.h"
+#include "node/storage/disk_reserve.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -451,11 +452,30 @@ int partition_propose_state(struct partition *p, const void *entry, size_t size)
     return status != 0 ? status : propose_state(p, entry, size);
 }
 
-/* Returns false if the disks are too full for a tied batch. A few pass at any level, because one message that
- * cannot be moved or carried keeps its queue from freeing the log behind it. */
+/* Returns true if the batch would take the last part of the local reserve. An append that waits for space
+ * blocks every later entry of its log, including the purge that would free the space. */
+static bool exhausts_reserve(const struct partition *p, size_t size)
+{
+    enum { KEPT_PART = 4, KEPT_BYTES_MAX = 1 << 20 };
+    const struct disk_reserve *reserve = p->broker->options.reserve;
+    if (reserve == NULL || disk_reserve_bytes(reserve) == 0)
+        return false;
+    const uint64_t kept_bytes = min_u64(disk_reserve_bytes(reserve) / KEPT_PART, KEPT_BYTES_MAX);
+    if (disk_reserve_left_bytes(reserve) >= size + kept_bytes)
+        return false;
+
+    /* One full disk must not stop a majority that has space. While this disk is still above its reserve, the
+     * levels cannot show that the others are as close to theirs. */
+    return disk_reserve_space(reserve) == DISK_SPACE_OK || raft_group_lacks_space(p->group, DISK_SPACE_LOW);
+}
+
+/* Returns false if the disks are too full for a tied batch. A few pass at the critical level, because one
+ * message that cannot be moved or carried keeps its queue from freeing the log behind it. */
 static bool claim_tied_space(struct partition *p, size_t size)
 {
     enum { CRITICAL_BYTES_MAX = 2 << 20 };
+    if (exhausts_reserve(p, size))
+        return false;
     if (!raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
         return true;
     if (p->broker->critical_bytes + size > CRITICAL_BYTES_MAX)
