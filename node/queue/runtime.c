@@ -13,6 +13,7 @@
 #include "node/env/thresholds.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
+#include "node/storage/disk_reserve.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -410,6 +411,29 @@ static struct queue_log_leader get_leader(void *data, uint64_t log_id)
     return queue_runtime_leader(data, log_id);
 }
 
+/* This node need not have a replica of the log. */
+static bool lacks_space(void *data, uint64_t log_id)
+{
+    const struct queue_runtime *runtime = data;
+    const struct queue_runtime_options *o = &runtime->options;
+    const struct partition_meta *partition;
+    if (metadata_topic_by_group(runtime_metadata(runtime), log_id, &partition) == NULL)
+        return false;
+
+    const struct node_set voters = partition_voters(partition);
+    unsigned running = 0, with_space = 0;
+    for (unsigned i = 0; i < voters.count; i++) {
+        if (voters.ids[i] == o->node_id) {
+            running++;
+            with_space += o->reserve == NULL || disk_reserve_space(o->reserve) == DISK_SPACE_OK;
+        } else if (rpc_peer_is_up(o->rpc, voters.ids[i])) {
+            running++;
+            with_space += rpc_peer_status(o->rpc, voters.ids[i]).disk_space == DISK_SPACE_OK;
+        }
+    }
+    return 2 * running > voters.count && 2 * with_space <= voters.count;
+}
+
 static bool is_current(void *data, struct queue_peer process)
 {
     const struct rpc *rpc = ((struct queue_runtime *)data)->options.rpc;
@@ -581,6 +605,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .each_queue = each_queue,
                                       .queue_was_deleted = queue_was_deleted,
                                       .leader = get_leader,
+                                      .lacks_space = lacks_space,
                                       .has_ended = has_ended,
                                       .is_current = is_current,
                                       .admit_move = admit_move,

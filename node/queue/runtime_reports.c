@@ -158,7 +158,8 @@ static bool advise_deletion(const struct space_user *u, char *text, size_t size)
     else if (u->topic == NULL && u->queue != NULL && needs_no_quotes(u->queue->name) &&
              needs_no_quotes(u->queue->vhost))
         length = snprintf(text + used, size - used,
-                          " (to delete all its messages: `flotilla queue purge %s --vhost %s`)",
+                          " (to delete all its messages, also those in flight or moving: "
+                          "`flotilla queue purge %s --vhost %s --all`)",
                           u->queue->name, u->queue->vhost);
 
     if ((size_t)length >= size - used)

@@ -10,11 +10,11 @@
     X(TARGET_FULL, 1, "the target is full",                                                                  \
       "consume or purge its messages, raise its length or retention limits, or unbind or delete it")         \
     X(TARGET_OVERLOADED, 2, "the target is overloaded", "consume its messages, or publish less to it")       \
-    X(TARGET_DISK_FULL, 3, "the target's disks are full", "free disk space on its nodes")                    \
+    X(TARGET_DISK_FULL, 3, "the target's disks are full", "free space as flotilla cluster status advises")   \
     X(TARGET_OVER_QUOTA, 4, "the target's owner has reached the storage quota",                              \
       "consume that user's messages, or raise the limit with flotilla quota set")                            \
     X(TARGET_UNAVAILABLE, 5, "the target has no leader or accepts no writes",                                \
-      "run flotilla cluster status, and start the missing nodes")                                            \
+      "run flotilla cluster status, and follow its advice")                                                  \
     X(TARGET_MISSING, 6, "the cluster cannot create the dead-letter queue or the target's inbox",            \
       "check the limits on queues and replicas, or choose another target")                                   \
     X(TARGET_NEEDS_KEY, 7, "the target is a compacted stream, and a message has no key",                     \

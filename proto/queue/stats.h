@@ -21,7 +21,8 @@
     X(COMPACTION, "compaction", DROPPED, "were removed by the topic's compaction")                           \
     X(RETENTION, "retention", LOST, "were deleted by the topic's retention")                                 \
     X(UNREADABLE, "unreadable", LOST, "could not be parsed")                                                 \
-    X(DECLINED, "declined", DROPPED, "came through an exchange, and were declined by the queue")
+    X(DECLINED, "declined", DROPPED, "came through an exchange, and were declined by the queue")             \
+    X(PURGE_IN_DOUBT, "purge_in_doubt", PURGED, "were purged while moving, and may also be in another queue")
 
 #define X(id, ...) QUEUE_RULE_##id,
 enum queue_rule { QUEUE_RULE_TABLE(X) QUEUE_RULES };
@@ -37,6 +38,13 @@ extern const struct queue_rule_info queue_rules[QUEUE_RULES];
 
 /* Returns the sum over the rules of one group. */
 uint64_t queue_sum_removed(const uint64_t removed[QUEUE_RULES], enum queue_rule_group group);
+
+/* What a purge reports besides the number of messages that it has removed. */
+struct purge_details {
+    uint64_t spared;            /* Messages that it has left because an exchange still delays them. */
+    uint64_t in_flight, moving; /* Those that it has left in these states. */
+    uint64_t in_doubt;          /* The removed messages that count for QUEUE_RULE_PURGE_IN_DOUBT. */
+};
 
 /* The progress of a queue in one partition. No offset is above the one that follows it here. */
 struct queue_position {
@@ -89,7 +97,7 @@ struct queue_stats {
     bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
     bool awaits_bucket; /* The queue's start or its oldest message has yet to be read from the bucket. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */
-    struct queue_obstacles obstacles; /* In a sum, each is that of one of the partitions. */
+    struct queue_obstacles obstacles;  /* In a sum, each is that of one of the partitions. */
     struct queue_failure last_failure; /* Only a describe sets it. */
 };
 

@@ -38,9 +38,13 @@ def small_disk():
         yield r, disk
 
 
-def write_clicks(r, size, *options):
+def write_records(r, size, *command):
     records = "".join(os.urandom(RECORD_BYTES // 2).hex() + "\n" for _ in range(size // RECORD_BYTES))
-    subprocess.run(["flotilla", "produce", "clicks", *options], input=records, env=r.environment, text=True, capture_output=True, check=True)
+    subprocess.run(["flotilla", *command], input=records, env=r.environment, text=True, capture_output=True, check=True)
+
+
+def write_clicks(r, size, *options):
+    write_records(r, size, "produce", "clicks", *options)
 
 
 def shorten_retention(r, code):
@@ -63,6 +67,20 @@ def test_compacted_topic_fills_the_disk():
         write_clicks(r, DISK_BYTES, "--key", "k")
         r.local("restart", "3")
         r.follow(r.expect("disk_full"), "flotilla topic delete clicks", confirm=True)
+
+
+def test_dead_letters_that_cannot_move_fill_the_disk():
+    with small_disk() as (r, _):
+        r.tool("queue", "create", "failed", "--max-length", "0", "--overflow", "reject-publish")
+        r.tool("queue", "create", "jobs", "--ttl", "1ms", "--dead-letter-queue", "failed")
+        r.local("kill", "3")
+        write_records(r, DISK_BYTES, "queue", "send", "jobs")
+        r.local("restart", "3")
+        r.expect("move_blocked", "to queue failed")
+        assert "add --all" in r.tool("queue", "purge", "jobs")
+
+        output = r.follow(r.expect("disk_full", "in flight or moving"), "flotilla queue purge jobs", confirm=True)
+        assert f"purged {DISK_BYTES // RECORD_BYTES:,} messages" in output, output
 
 
 def test_disk_fills_during_a_catch_up():

@@ -246,26 +246,40 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
                   pauses ? "paused %s" : "resumed %s", NULL);
 }
 
+/* Prints a line about the messages of one count in the result of a purge, unless there are none. */
+static void print_purge_detail(const json_t *result, const char *member, const char *verb, const char *rest)
+{
+    char text[32];
+    const uint64_t count = (uint64_t)cli_member_integer(result, member);
+    if (count > 0)
+        cli_line(stdout, "%s %s message%s %s", verb, cli_count(text, sizeof(text), count), plural(count),
+                 rest);
+}
+
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool yes = false, includes_delayed = false;
+    bool yes = false, includes_delayed = false, includes_all = false;
     struct cli_option options[] = {
         {"delayed", 0, CLI_FLAG, &includes_delayed, NULL,
          "also remove the messages that an exchange still delays", 0, 0},
+        {"all", 0, CLI_FLAG, &includes_all, NULL,
+         "also remove the messages that are delayed, in flight or moving to another queue", 0, 0},
         YES_OPTION(yes),
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status == CLI_OK)
-        status = deletion_confirm(self, &s.target, yes, "the messages of queue %s", s.rest[0]);
+        status = deletion_confirm(
+            self, &s.target, yes, "the messages of queue %s%s", s.rest[0],
+            includes_all ? " (also those in flight, and dead letters that have not moved yet)" : "");
     if (status == CLI_OK)
         status = cli_open(self, &s);
     if (status != CLI_OK)
         return status;
 
     json_t *result;
-    json_t *arguments = json_pack("{sb}", "delayed", includes_delayed);
+    json_t *arguments = json_pack("{sb sb}", "delayed", includes_delayed, "all", includes_all);
     status = cli_call(&s, "purgeQueue", session_arguments(&s, "queue", arguments), &result);
     status = session_end(self, &s, status, result);
     if (status != CLI_OK)
@@ -275,10 +289,14 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     uint64_t count = (uint64_t)cli_member_integer(result, "count");
     cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
              s.rest[0]);
-    if ((count = (uint64_t)cli_member_integer(result, "spared")) > 0)
-        cli_line(stdout,
-                 "spared %s message%s that an exchange still delays; to remove those too, add --delayed",
-                 cli_count(text, sizeof(text), count), plural(count));
+    print_purge_detail(result, "in_doubt", "of those,", "had been sent to another queue, and may be there");
+    print_purge_detail(result, "spared", "spared",
+                       "that an exchange still delays; to remove those too, add --delayed");
+    if (!includes_all) { /* Otherwise these have arrived since, or are being committed by a transaction. */
+        print_purge_detail(result, "in_flight", "spared", "in flight; to remove those too, add --all");
+        print_purge_detail(result, "moving", "spared",
+                           "moving to another queue; to remove those too, add --all");
+    }
     json_decref(result);
     return CLI_OK;
 }
@@ -398,7 +416,7 @@ const struct cli_command queue_commands[] = {
     {
         .name = "queue purge",
         .arguments = "QUEUE",
-        .summary = "Remove all messages of a queue that are not in flight",
+        .summary = "Remove the messages of a queue that are not in flight or moving",
         .examples = "  flotilla queue purge emails\n  flotilla queue purge reminders --delayed",
         .run = purge,
     },

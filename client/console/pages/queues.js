@@ -139,11 +139,14 @@ export const Queue = component(({ name }) => {
 
   function purge() {
     ask({
-      title: `Purge ${name}?`, action: 'Purge', danger: true, text: 'All messages that are not in flight are deleted permanently.',
-      fields: queue.data.delayed ? [{ name: 'delayed', label: 'Messages that an exchange still delays', options: { '': 'Keep', true: 'Delete' } }] : [],
-      async submit({ delayed }) {
-        const { count, spared } = await change('POST', inVhost(`${url}/purge`, { delayed }));
-        return `Deleted ${fmt.plural(count, 'message')}.${spared ? ` Kept ${fmt.count(spared)} that an exchange still delays.` : ''}`;
+      title: `Purge ${name}?`, action: 'Purge', danger: true, text: 'The messages are deleted permanently. Those in flight or moving stay, unless you choose otherwise.',
+      fields: [
+        queue.data.delayed && { name: 'delayed', label: 'Messages that an exchange still delays', options: { '': 'Keep', true: 'Delete' } },
+        (queue.data.in_flight || queue.data.moving) && { name: 'all', label: 'Messages in flight or moving', options: { '': 'Keep', true: 'Delete, with all delayed ones' } },
+      ].filter(Boolean),
+      async submit({ delayed, all }) {
+        const { count, spared, in_doubt: inDoubt } = await change('POST', inVhost(`${url}/purge`, { delayed, all }));
+        return `Deleted ${fmt.plural(count, 'message')}.${inDoubt ? ` Another queue may have ${fmt.count(inDoubt)} of them.` : ''}${spared ? ` Kept ${fmt.count(spared)} that an exchange still delays.` : ''}`;
       },
     });
   }

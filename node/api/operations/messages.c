@@ -103,15 +103,24 @@ static void on_purged(struct inspect_req *req, int status)
         api_fail_from(req->data, status, req->error);
     else
         api_respond(req->data,
-                    json_pack("{sI sI}", "count", (json_int_t)req->count, "spared", (json_int_t)req->spared));
+                    json_pack("{sI sI sI sI sI}", "count", (json_int_t)req->count, "in_doubt",
+                              (json_int_t)req->purge.in_doubt, "spared", (json_int_t)req->purge.spared,
+                              "in_flight", (json_int_t)req->purge.in_flight, "moving",
+                              (json_int_t)req->purge.moving));
 }
 
 static void on_found_for_purge(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    if (!api_definition_failed(req, status))
-        (api_boolean(call, "delayed") ? queue_purge_with_delayed : queue_purge)(
-            call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
+    if (api_definition_failed(req, status))
+        return;
+
+    if (api_boolean(call, "all"))
+        queue_purge_all(call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
+    else if (api_boolean(call, "delayed"))
+        queue_purge_with_delayed(call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
+    else
+        queue_purge(call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
 }
 
 static void purge(struct api_call *call)
@@ -128,12 +137,16 @@ static const struct field exchange_body[] = {
 };
 static const struct field purged_fields[] = {
     INTEGER("count", REQUIRED, "The number of messages that were affected."),
+    INTEGER("in_doubt", REQUIRED, "The part of count that was moving, and may also be in another queue."),
     INTEGER("spared", REQUIRED, "The number that remain because an exchange still delays them."),
+    INTEGER("in_flight", REQUIRED, "The number that remain because consumers hold them."),
+    INTEGER("moving", REQUIRED, "The number that remain on their way to another queue."),
     {0}};
 static const struct field purge_parameters[] = {
     QUEUE_PARAMETER,
     VHOST_PARAMETER,
     BOOLEAN("delayed", OPTIONAL, "If true, also deletes the messages that an exchange still delays."),
+    BOOLEAN("all", OPTIONAL, "If true, also deletes the messages that are delayed, in flight or moving."),
     {0}};
 
 const struct api_operation message_operations[] = {

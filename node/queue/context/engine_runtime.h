@@ -62,6 +62,9 @@ struct queue_engine_runtime {
                        void *each_data);
     bool (*queue_was_deleted)(void *data, uint64_t queue_id);
     struct queue_log_leader (*leader)(void *data, uint64_t log_id);
+    /* Returns true if a majority of the log's voters run, but too few of them have disk space. May be NULL.
+     */
+    bool (*lacks_space)(void *data, uint64_t log_id);
     /* Returns true if the process is known to have ended. */
     bool (*has_ended)(void *data, struct queue_peer process);
     /* Returns true if it is the latest process of its node that this one has met. May be NULL. */

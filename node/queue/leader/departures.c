@@ -112,6 +112,11 @@ static unsigned total_of(const struct leader *l, const struct range *r, int64_t 
 {
     if (result == MOVE_COMPLETED)
         return r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_REMOVED + QUEUE_RULE_REDRIVE;
+    if (result == MOVE_PURGED)
+        return TOTAL_REMOVED + QUEUE_RULE_PURGE;
+    if (result == MOVE_PURGED_IN_DOUBT)
+        return TOTAL_REMOVED + QUEUE_RULE_PURGE_IN_DOUBT;
+
     enum queue_rule rule = result == MOVE_DISCARDED ? totals_rule_of_death(r->reason) : QUEUE_RULE_NO_ROUTE;
     return TOTAL_REMOVED + totals_rule_of_record(l->log, offset + r->relocated_by, rule);
 }

@@ -25,6 +25,7 @@
 enum {
     /* A busy queue may always have a read pending, so a request waits only this long for exact counts. */
     COUNT_WAIT_MS = 1000,
+    PURGED_MOVES_PER_PASS = 2048,
 };
 
 struct leader_request {
@@ -42,11 +43,15 @@ struct leader_request {
     Flotilla__QueueCheck check;
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
-    bool includes_detached;    /* Of a purge, like the next three fields. */
-    bool spares;
+    bool lists_holders;        /* Of a describe. */
+
+    /* The remaining fields are those of a purge. */
+    bool includes_detached, includes_all;
+    bool spares; /* It leaves the messages that an exchange delays. */
     struct sparing sparing;
-    uint64_t purged;
-    bool lists_holders; /* Of a describe. */
+    int64_t purge_end;         /* The queue's end when only moving messages were left, or -1 before that. */
+    uint64_t purged, in_doubt; /* The messages that it has removed so far, by rule. */
+    unsigned findings;
 };
 
 static void destroy_request(struct served_queue *q, struct leader_request *r)
@@ -136,7 +141,9 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     }
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE) {
         r->includes_detached = frame->purge->includes_detached;
-        r->spares = l->log->is_private && !frame->purge->includes_delayed &&
+        r->includes_all = frame->purge->includes_all;
+        r->purge_end = -1;
+        r->spares = l->log->is_private && !frame->purge->includes_delayed && !r->includes_all &&
                     !env_sabotaged(l->log->env, SABOTAGE_PURGE_TAKES_DELAYED);
         sparing_init(&r->sparing);
     }
@@ -223,39 +230,81 @@ static void purge_leases(struct served_queue *q, bool takes_held)
     }
 }
 
-static struct output *purge(struct served_queue *q, struct leader_request *r)
+/* Removes the messages that are not moving. Returns false if it needs another pass. */
+static bool purge_resting(struct served_queue *q, struct leader_request *r)
 {
-    const uint64_t *total = &q->state->totals[TOTAL_REMOVED + QUEUE_RULE_PURGE], before = *total;
     const struct state_machine *sparing = &r->sparing.machine;
-    unsigned findings = 0;
     if (r->spares)
         sparing_step(q, &r->sparing);
     if (!r->spares || sm_is(sparing, SPARING_NEEDLESS)) {
         const bool counts = !totals_has_only_messages(q);
         if (counts && !limits_count_backlog(q) && waits_for_counts(q, r))
-            return NULL;
-        findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
+            return false;
+        r->findings = restart_backlog(q, OPERATION_PURGE, served_queue_end(q), totals_backlog(q, counts));
         limits_recount(q);
     } else if (sm_is_any(sparing, SM_BIT(SPARING_STARTING) | SM_BIT(SPARING_SEARCHING))) {
-        return NULL;
+        return false;
     }
-    const bool takes_held = env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_TAKES_HELD);
+
+    const bool takes_held = r->includes_all || env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_TAKES_HELD);
     if (takes_held ||
         (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES)))
         purge_leases(q, takes_held);
-    r->purged += *total - before;
-    if (sm_is(sparing, SPARING_REMOVING))
+    return !sm_is(sparing, SPARING_REMOVING);
+}
+
+/* Removes the moving messages below `end`. Returns false if it needs another pass. */
+static bool purge_moving(struct served_queue *q, int64_t end)
+{
+    for (unsigned i = 0; i < PURGED_MOVES_PER_PASS; i++) {
+        const struct range *r = range_set_first(&q->state->open, RANGES_MOVING);
+        if (r != NULL && r->first >= end) /* The waiting messages follow all others. */
+            r = range_set_seek(&q->state->open, RANGES_MOVING, &(struct range){.is_waiting = true});
+        if (r == NULL || r->first >= end)
+            return true;
+
+        mover_purge(q->leader->replica->mover, q->id, r->first);
+        plan_checkpoint(&q->leader->plan);
+    }
+    leader_wake_in(q->leader, 0);
+    return false;
+}
+
+/* Returns false if the purge needs another pass. */
+static bool purge_step(struct served_queue *q, struct leader_request *r)
+{
+    if (r->purge_end < 0) {
+        if (!purge_resting(q, r))
+            return false;
+        r->purge_end = served_queue_end(q);
+    }
+    return !r->includes_all || purge_moving(q, r->purge_end);
+}
+
+static struct output *purge(struct served_queue *q, struct leader_request *r)
+{
+    const uint64_t *removed = &q->state->totals[TOTAL_REMOVED];
+    const uint64_t purged = removed[QUEUE_RULE_PURGE], in_doubt = removed[QUEUE_RULE_PURGE_IN_DOUBT];
+    const bool is_done = purge_step(q, r);
+    r->purged += removed[QUEUE_RULE_PURGE] - purged;
+    r->in_doubt += removed[QUEUE_RULE_PURGE_IN_DOUBT] - in_doubt;
+    if (!is_done)
         return NULL;
+
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    o->result.count = r->purged;
+    o->result.count = r->purged + r->in_doubt;
+    o->result.in_doubt = r->in_doubt;
     o->result.spared = r->sparing.spared;
-    o->result.findings = findings;
-    if (sm_is(sparing, SPARING_STATE_FULL)) {
+    o->result.in_flight = q->state->open.messages_in[MESSAGE_LEASED];
+    o->result.moving = q->state->open.messages_in[MESSAGE_MOVING];
+    o->result.findings = r->findings;
+    if (sm_is(&r->sparing.machine, SPARING_STATE_FULL)) {
         o->result.error = ERR_QUEUE_STATE_FULL;
         o->message =
             memory_strdup("the purge is incomplete, because too many other delayed messages lie among "
                           "those of a delayed exchange; try again later, or purge both with --delayed");
     }
+
     leader_wake_in(q->leader, 0); /* The cursors pass the skipped records, and a relocation may resume. */
     return o;
 }

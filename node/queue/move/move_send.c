@@ -2,12 +2,14 @@
  *
  * Each target has at most one frame in flight, and every frame starts at the target's lowest unconfirmed leg.
  * All lower sequence numbers are therefore either stored or abandoned, and the target can accept a frame
- * that skips some. A message is abandoned when its queue is dropped or its record is deleted. */
+ * that skips some. A message is abandoned when it is purged, its queue is dropped or its record is deleted.
+ */
 #include "node/queue/move/mover_internal.h"
 
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/util/backoff.h"
+#include "proto/util/minmax.h"
 
 enum {
     FRAME_BYTES = 512 * 1024, /* A frame ends with the record that reaches this size. */
@@ -108,12 +110,28 @@ static bool awaits_result(const struct move_target *committed, const struct leg 
     return false;
 }
 
+/* A frame must not skip a leg whose purge is not committed. A successor of this leader would send that leg
+ * again, and the target would confirm it without having stored it. */
+static bool awaits_purge(const struct mover *m, const struct move_target *committed, const struct leg *first)
+{
+    const uint64_t last = min_u64(first->target->progress.purged_sequence, first->sequence);
+    LIST_FOR_EACH (node, &committed->unconfirmed) {
+        const struct leg *leg = LIST_ITEM(node, struct leg, node);
+        if (leg->sequence > last)
+            return false;
+        if (move_table_move(&m->ahead, leg->move->key) == NULL)
+            return true;
+    }
+    return false;
+}
+
 /* Adds the letters of the target's first legs, as long as they are committed, consecutive and available. */
 static void build_batch(struct mover *m, const struct move_target *target, struct batch_builder *builder)
 {
     const struct move_target *committed = move_table_target(&m->committed, target->log_id);
     const struct leg *first = first_leg(target);
-    if (committed == NULL || first == NULL || awaits_result(committed, first))
+    if (committed == NULL || first == NULL || awaits_result(committed, first) ||
+        awaits_purge(m, committed, first))
         return;
     const uint64_t queue_id = reopening_queue_id(m, first);
     /* A target that has failed twice is probed with one record. */
@@ -150,6 +168,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
     p->sent_sequence = move.first_sequence + (uint64_t)builder->count - 1;
     /* A successor could give the number of an uncommitted leg to another message. */
     ASSERT(p->sent_sequence <= move_table_target(&m->committed, target->log_id)->last_sequence);
+    p->exposed_sequence = max_u64(p->exposed_sequence, p->sent_sequence);
     p->attempts++;
     p->retry_ms = retry_time(m, p, RESPONSE_TIMEOUT_MS);
 

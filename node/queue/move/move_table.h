@@ -69,6 +69,8 @@ struct target_progress {
     struct queue_log_leader sent_to; /* The recipient of the last frame. */
     uint64_t sent_sequence;          /* The last sequence number in that frame. */
     size_t in_flight_bytes;          /* The size of that frame, or 0 if no response is expected. */
+    uint64_t exposed_sequence;       /* No leader has sent a leg above this one. */
+    uint64_t purged_sequence;        /* The highest leg that a purge has removed. */
     uint64_t marked_sequence;        /* The dead letters of the legs up to this one are marked as waiting. */
     uint64_t recheck_ms;             /* When to check again whether a full target is still bound. */
     int error;                       /* The response to the last frame that has had one. */

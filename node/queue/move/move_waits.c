@@ -97,12 +97,21 @@ uint64_t move_waits_queue_of_log(const struct metadata *metadata, uint64_t log_i
     return stream != NULL ? stream->id : topic->queue_id;
 }
 
+/* Replicas that cannot write have no leader, or one that commits nothing, although their nodes run. */
+static enum queue_obstacle obstacle_of_silence(const struct mover *m, uint64_t log_id)
+{
+    if (m->runtime->lacks_space != NULL && m->runtime->lacks_space(m->runtime->data, log_id))
+        return OBSTACLE_TARGET_DISK_FULL;
+    return OBSTACLE_TARGET_UNAVAILABLE;
+}
+
 static enum queue_obstacle obstacle_of_target(const struct mover *m, const struct move_target *target,
                                               uint64_t *target_queue_id)
 {
     *target_queue_id = move_waits_queue_of_log(mover_stale_metadata(m), target->log_id);
     if (m->runtime->leader(m->runtime->data, target->log_id).node_id == 0)
-        return OBSTACLE_TARGET_UNAVAILABLE;
+        return obstacle_of_silence(m, target->log_id);
+
     switch (target->progress.error) {
     case ERR_QUEUE_FULL:
         return OBSTACLE_TARGET_FULL;
@@ -113,8 +122,9 @@ static enum queue_obstacle obstacle_of_target(const struct mover *m, const struc
     case ERR_STORAGE_QUOTA_EXCEEDED:
         return OBSTACLE_TARGET_OVER_QUOTA;
     default:
-        return mover_now_ms(m) - target->progress.progress_ms >= SILENT_MS ? OBSTACLE_TARGET_UNAVAILABLE
-                                                                           : OBSTACLE_NONE;
+        if (mover_now_ms(m) - target->progress.progress_ms < SILENT_MS)
+            return OBSTACLE_NONE;
+        return obstacle_of_silence(m, target->log_id);
     }
 }
 

@@ -139,8 +139,10 @@ void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
     move_table_snapshot(&m->committed, &m->operations);
     mover_apply_ahead(m);
     clear_operations(m);
-    for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
+    for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next) {
         target->progress.progress_ms = mover_now_ms(m);
+        target->progress.exposed_sequence = target->last_sequence;
+    }
     for (struct move *move = m->ahead.moves; move != NULL; move = move->hh.next)
         if (result_of(m, move) == MOVE_DISCARDED && env_sabotaged(m->log->env, SABOTAGE_ADVISORY_UNSTORED))
             move_table_confirm(&m->ahead, move->legs->target, move->legs->sequence);
@@ -393,6 +395,15 @@ static void remove_deleted_idle_logs(struct mover *m)
     m->cleanup_ms = mover_now_ms(m) + CLEANUP_INTERVAL_MS;
 }
 
+static void record_operations(struct mover *m)
+{
+    if (m->operations.size > 0) {
+        m->engine.record(m->engine.data, m->operations.data, m->operations.size);
+        report_usage(m);
+    }
+    clear_operations(m);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     mover_wake(container_of(timer, struct mover, timer));
@@ -413,14 +424,38 @@ void mover_plan(struct mover *m)
     move_sweep_plan(m);
     m->has_lease = false;
 
-    if (m->operations.size > 0) {
-        m->engine.record(m->engine.data, m->operations.data, m->operations.size);
-        report_usage(m);
-    }
-    clear_operations(m);
+    record_operations(m);
     if ((m->sweeps != NULL || m->ahead.moves != NULL || m->ahead.waiting != NULL || m->owes_estimates) &&
         !env_timer_running(&m->timer))
         env_timer_start(m->log->env, &m->timer, POLL_INTERVAL_MS * UINT64_C(1000000), on_timer);
+}
+
+static enum move_result result_of_purge(const struct mover *m, struct move_key key, const struct move *move)
+{
+    if (move != NULL && sm_is(&move->state, MOVE_ENDED) &&
+        move_table_next_wait(&m->ahead, key, NULL) == NULL && result_of(m, move) == MOVE_COMPLETED)
+        return MOVE_COMPLETED;
+
+    /* A rejection proves nothing, because an earlier frame with the same letter may still be on its way. */
+    for (const struct leg *leg = move != NULL ? move->legs : NULL; leg != NULL; leg = leg->next)
+        if (!leg->is_advisory && leg->sequence <= leg->target->progress.exposed_sequence)
+            return MOVE_PURGED_IN_DOUBT;
+    return move_table_has_delivered(&m->ahead, key, DELIVERED_COPY) ? MOVE_PURGED_IN_DOUBT : MOVE_PURGED;
+}
+
+void mover_purge(struct mover *m, uint64_t queue_id, int64_t offset)
+{
+    ASSERT(m->records != NULL && m->operations.size == 0); /* On the leader, and outside mover_plan. */
+
+    const struct move_key key = {queue_id, offset};
+    const struct move *move = move_table_move(&m->ahead, key);
+    for (const struct leg *leg = move != NULL ? move->legs : NULL; leg != NULL; leg = leg->next) {
+        struct target_progress *p = &leg->target->progress;
+        p->purged_sequence = max_u64(p->purged_sequence, leg->sequence);
+    }
+
+    mover_finish(m, key, result_of_purge(m, key, move));
+    record_operations(m);
 }
 
 void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,

@@ -63,6 +63,8 @@ enum move_result {
     MOVE_RETURNED,  /* The message stays in its queue, because a redrive's target is gone or it has attempts
                        left. */
     MOVE_REJECTED,  /* It stays too, because the target of its redrive has no record to reopen. */
+    MOVE_PURGED,    /* No target has the message, and none will get it. */
+    MOVE_PURGED_IN_DOUBT, /* A target has it, or may have it. */
 };
 
 /* The engine's side. The mover calls these only on the leader, and they refer to the state that includes the
@@ -126,6 +128,9 @@ void mover_stop(struct mover *m);
 /* Routes new departures, sends committed ones and finishes acknowledged ones. It records at most 256 KiB. The
  * engine calls it while it builds each state entry. */
 void mover_plan(struct mover *m);
+/* Ends the move of a message without waiting for its targets, which may be unable to respond. The message
+ * must be moving. It adds operations to the state entry that is being built, which must commit atomically. */
+void mover_purge(struct mover *m, uint64_t queue_id, int64_t offset);
 /* Executes a `move` or `moved` frame. Both are valid in any term. */
 void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
                    const struct slice *payload);

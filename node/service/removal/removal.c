@@ -67,7 +67,8 @@ static struct cluster *cluster_of(const struct removal *r)
 static bool is_purge(const struct removal *r)
 {
     return r->spec.action == REMOVE_WAITING || r->spec.action == REMOVE_UNHELD ||
-           r->spec.action == REMOVE_UNLEASED || r->spec.selection != NULL;
+           r->spec.action == REMOVE_UNLEASED || r->spec.action == REMOVE_UNSETTLED ||
+           r->spec.selection != NULL;
 }
 
 static uint64_t remaining_ms(const struct removal *r)
@@ -155,8 +156,8 @@ static void on_complete(struct env_task *task)
         log_purge(r);
     if (r->spec.count != NULL && r->survey.target_count > 0)
         *r->spec.count = r->survey.targets[0].ready;
-    if (r->spec.spared != NULL && r->survey.target_count > 0)
-        *r->spec.spared = r->survey.targets[0].spared;
+    if (r->spec.details != NULL && r->survey.target_count > 0)
+        *r->spec.details = r->survey.targets[0].details;
     survey_clear(&r->survey);
     list_remove(&r->node);
     free(r->name);
@@ -529,11 +530,10 @@ static void begin(struct removal *r)
     if (!(r->spec.action == REMOVE_TOPIC ? find_topic(r) : find_queue(r)))
         return;
     if (is_purge(r)) {
-        static const enum survey_round rounds[] = {[REMOVE_WAITING] = SURVEY_PURGE,
-                                                   [REMOVE_UNHELD] = SURVEY_PURGE_DETACHED,
-                                                   [REMOVE_UNLEASED] = SURVEY_PURGE_DELAYED,
-                                                   [REMOVE_SELECTED] = SURVEY_DISCARD,
-                                                   [REMOVE_SKIPPED] = SURVEY_SEEK};
+        static const enum survey_round rounds[] = {
+            [REMOVE_WAITING] = SURVEY_PURGE,          [REMOVE_UNHELD] = SURVEY_PURGE_DETACHED,
+            [REMOVE_UNLEASED] = SURVEY_PURGE_DELAYED, [REMOVE_UNSETTLED] = SURVEY_PURGE_ALL,
+            [REMOVE_SELECTED] = SURVEY_DISCARD,       [REMOVE_SKIPPED] = SURVEY_SEEK};
         survey_start(&r->survey, rounds[r->spec.action]);
         wait_for(r, UINT64_MAX);
     } else if (r->survey.target_count == 0 || cluster_write_rejection(cluster_of(r)) != NULL) {

@@ -8,6 +8,7 @@
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/service/removal/conditions.h"
 #include "node/service/service.h"
+#include "proto/queue/stats.h"
 
 enum removal_kind {
     REMOVE_QUEUE,
@@ -16,6 +17,7 @@ enum removal_kind {
     REMOVE_WAITING,        /* Purges the messages that are not leased, moving or delayed by an exchange. */
     REMOVE_UNHELD,         /* Also purges those with a detached lease. */
     REMOVE_UNLEASED,       /* Works like REMOVE_WAITING, and also purges those that an exchange delays. */
+    REMOVE_UNSETTLED,      /* Purges all messages, whatever their state. */
     REMOVE_SELECTED,       /* Discards the messages that a scan of one log selects. */
     REMOVE_SKIPPED,        /* Seeks in one log. */
     REMOVE_INDEXED,        /* STREAM_PURGE or STREAM_DELETE. Only async_cancel cancels it. */
@@ -36,7 +38,7 @@ struct removal_spec {
     uint64_t timeout_ms;           /* 0 selects 30 seconds. */
     uint64_t
         *count; /* Unless it is NULL, it receives the purged or the ready messages before the callback. */
-    uint64_t *spared; /* Likewise, the messages that a purge has left because an exchange delays them. */
+    struct purge_details *details; /* Unless it is NULL, a purge fills it before the callback. */
 
     const char *vhost; /* Of the exchange. */
     const struct binding_meta *binding;

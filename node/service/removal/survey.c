@@ -1,6 +1,6 @@
+#include "node/service/removal/survey.h"
 #include "node/env/sabotage.h"
 #include "node/queue/engine.h"
-#include "node/service/removal/survey.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -142,7 +142,10 @@ static int add_response(const struct removal_survey *s, struct survey_target *t,
     t->object.messages += r->count;
     t->ready += r->stats != NULL ? r->stats->ready : r->count;
     t->moving += r->stats != NULL ? r->stats->moving : 0;
-    t->spared += r->spared;
+    t->details.spared += r->spared;
+    t->details.in_flight += r->in_flight;
+    t->details.moving += r->moving;
+    t->details.in_doubt += r->in_doubt;
     t->found_in_any |= r->findings;
     t->found_in_all &= r->findings;
     if (++t->responses < logs_to_ask(s, t))
@@ -212,6 +215,7 @@ static void on_connected(struct log_client *c)
     } else {
         purge.includes_detached = s->round == SURVEY_PURGE_DETACHED;
         purge.includes_delayed = s->round == SURVEY_PURGE_DELAYED;
+        purge.includes_all = s->round == SURVEY_PURGE_ALL;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
         frame.purge = &purge;
     }

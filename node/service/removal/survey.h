@@ -12,6 +12,7 @@ enum survey_round {
     SURVEY_PURGE,
     SURVEY_PURGE_DETACHED,
     SURVEY_PURGE_DELAYED,
+    SURVEY_PURGE_ALL,
     SURVEY_DISCARD, /* These two ask only the log of the selection. */
     SURVEY_SEEK,
 };
@@ -34,7 +35,8 @@ struct survey_target {
     unsigned conditions;
     uint32_t partitions, responses;
     uint32_t absent_node; /* Not 0 if IF_UNUSED has failed only for an unreachable consumer of that node. */
-    uint64_t ready, moving, spared;
+    uint64_t ready, moving;
+    struct purge_details details;
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
 

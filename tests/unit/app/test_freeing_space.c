@@ -15,6 +15,7 @@ enum {
     NODES = 3,
     VICTIM = 2, /* The index of the node whose disk fills up. */
     FREE_BYTES = 2 << 20,
+    SMALL_DISK_BYTES = 48 << 20,
     FREED_BY_START_BYTES = 64 << 10,
     MESSAGES = 80,
     MESSAGE_BYTES = 64 << 10,
@@ -347,11 +348,60 @@ static void test_writes_resume_within_seconds_after_all_disks_were_full(void **s
     end();
 }
 
+static void configure_reserve(struct node_config *config)
+{
+    configure(config);
+    config->disk_reserve_bytes = SMALL_DISK_BYTES / 32;
+}
+
+/* Fills all disks through the queue "t", whose messages then expire, and wait for space in "dead". The
+ * reserve of such a disk is smaller than the allowance for dead letters. Returns the id of "t". */
+static uint64_t fill_disks_with_dead_letters(void)
+{
+    local_nodes_open_simulated(&cluster, 1, NODES, configure_reserve);
+    local_nodes_connect(&cluster, 0, &admin);
+    visitor_init(&visitor, &cluster, 0, NULL);
+    visitor_declare(&visitor, "dead", "");
+    const uint64_t id = visitor_declare(&visitor, "t", "ttl=60s dead-letter-queue=dead");
+    for (unsigned i = 0; i < NODES; i++)
+        sim_disk_capacity(cluster.hosts[i], SMALL_DISK_BYTES);
+    run(1000);
+
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    publisher.padding = MESSAGE_BYTES;
+    do
+        test_publish(&publisher, "t", 1);
+    while (test_publisher_await(&publisher) == 0);
+    run(80000);
+    assert_true(is_full(0) && is_full(1) && is_full(2));
+    return id;
+}
+
+static void test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge(void **state)
+{
+    (void)state;
+    const uint64_t id = fill_disks_with_dead_letters();
+    struct queue_stats stats = visitor_describe(&visitor, id);
+    assert_true(stats.waiting > 0);
+    assert_int_equal(stats.obstacles.move, OBSTACLE_TARGET_DISK_FULL);
+    assert_int_equal(client_run(&admin, NULL, "purgeQueue", "{'queue': 'dead'}"), 0);
+    run(RECOVERY_MS);
+
+    assert_int_equal(client_run(&admin, NULL, "purgeQueue", "{'queue': 't', 'all': true}"), 0);
+    run(RECOVERY_MS);
+    assert_false(is_full(0) || is_full(1) || is_full(2));
+    stats = visitor_describe(&visitor, id);
+    assert_true(stats.purged > 0);
+    assert_int_equal(stats.dead_lettered + stats.purged, publisher.sent - 1);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_full_node_recovers_after_each_remedy_in_each_activity),
         cmocka_unit_test(test_writes_resume_within_seconds_after_all_disks_were_full),
+        cmocka_unit_test(test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -51,11 +51,12 @@ static struct rig *remove_two(enum queue_rule rule)
     case QUEUE_RULE_RETENTION:
         r->start_offset = 2;
         break;
-    case QUEUE_RULE_NO_ROUTE:   /* move/test_moves.c */
-    case QUEUE_RULE_REDRIVE:    /* The simulator. */
-    case QUEUE_RULE_DELETED:    /* app/removal/test_queues.c */
-    case QUEUE_RULE_UNREADABLE: /* test_engine_leases.c */
-    case QUEUE_RULE_DECLINED:   /* service/queues/test_subscribers.c */
+    case QUEUE_RULE_NO_ROUTE:       /* move/test_moves.c */
+    case QUEUE_RULE_REDRIVE:        /* The simulator. */
+    case QUEUE_RULE_DELETED:        /* app/removal/test_queues.c */
+    case QUEUE_RULE_UNREADABLE:     /* test_engine_leases.c */
+    case QUEUE_RULE_DECLINED:       /* service/queues/test_subscribers.c */
+    case QUEUE_RULE_PURGE_IN_DOUBT: /* move/test_purge.c */
     case QUEUE_RULES:
         rig_stop(r);
         return NULL;

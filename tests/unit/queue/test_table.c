@@ -278,9 +278,9 @@ static void test_hottest_key_is_found_in_a_sample(void **state)
 static void test_numbers_of_rules_are_stable(void **state)
 {
     (void)state;
-    static const char *const names[] = {"ttl",       "max_length", "max_attempts", "rejected", "no_route",
-                                        "purge",     "seek",       "redrive",      "deleted",  "compaction",
-                                        "retention", "unreadable", "declined"};
+    static const char *const names[] = {
+        "ttl",     "max_length", "max_attempts", "rejected",  "no_route",   "purge",    "seek",
+        "redrive", "deleted",    "compaction",   "retention", "unreadable", "declined", "purge_in_doubt"};
     assert_int_equal(sizeof names / sizeof *names, QUEUE_RULES);
     for (unsigned i = 0; i < QUEUE_RULES; i++)
         assert_string_equal(queue_rules[i].name, names[i]);

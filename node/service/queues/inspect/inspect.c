@@ -165,7 +165,7 @@ static void start_removal(struct inspect_op *op, const struct queue_meta *q)
     op->spec.session = op->session;
     op->spec.timeout_ms = op->req->timeout_ms;
     op->spec.count = &op->req->count;
-    op->spec.spared = &op->req->spared;
+    op->spec.details = &op->req->purge;
     op->removal = removal_start(op->router->service, &op->removed, &op->spec, on_removed);
 }
 
@@ -808,6 +808,12 @@ void queue_purge_with_leases(const struct session *session, struct inspect_req *
                              inspect_cb cb)
 {
     struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_UNHELD};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_purge_all(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_REMOVE, .right = ACL_DELETE, .spec.action = REMOVE_UNSETTLED};
     start(session, req, queue_id, &op, cb);
 }
 

@@ -43,11 +43,11 @@ struct inspect_req {
     ASYNC_HEADER;
 
     /* Results. */
-    struct queue_stats stats;  /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
-    uint32_t leader_id;        /* The node that leads the first partition. */
-    uint64_t count;            /* Messages that were purged, deleted or selected. */
-    uint64_t spared;           /* Messages that a purge has left because an exchange still delays them. */
-    struct scan_cursor cursor; /* Where a scan continues. */
+    struct queue_stats stats;   /* The sum over all partitions. `awaits_bucket` also explains a timeout. */
+    uint32_t leader_id;         /* The node that leads the first partition. */
+    uint64_t count;             /* Messages that were purged, deleted or selected. */
+    struct purge_details purge; /* Only after a purge. */
+    struct scan_cursor cursor;  /* Where a scan continues. */
     /* The offset at which the scan of the step's partition ends. After a describe, the end of the inbox, or 0
      * if the queue has never had a message there. */
     int64_t end_offset;
@@ -81,7 +81,7 @@ void queue_list_holds(const struct session *session, struct inspect_req *req, ui
  * Internal to the service layer. */
 void queue_redeclare(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                      bool is_equivalent, inspect_cb cb);
-/* Removes all messages that are neither leased nor delayed by an exchange, and sets `count` and `spared`. */
+/* Removes all messages that are not leased, moving or delayed by an exchange. Sets `count` and `purge`. */
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
 /* Works like queue_purge, and also removes the messages that an exchange delays. */
 void queue_purge_with_delayed(const struct session *session, struct inspect_req *req, uint64_t queue_id,
@@ -89,6 +89,9 @@ void queue_purge_with_delayed(const struct session *session, struct inspect_req 
 /* Works like queue_purge, and also removes the messages whose lease has no holder (leases.h). */
 void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                              inspect_cb cb);
+/* Works like queue_purge, and removes the messages in every state, so that none keeps the log on the disk. */
+void queue_purge_all(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                     inspect_cb cb);
 /* Restarts an attached queue in one partition at `offset`, which is limited to the partition's range, and
  * sets `cursor.offset` to the result. The messages below it are skipped, and the others are delivered as new
  * ones. The settings and the totals stay. It waits for the messages that are moving, and needs the rights to

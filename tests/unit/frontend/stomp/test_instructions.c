@@ -299,7 +299,7 @@ static void test_purge_spares_x_delay_only_behind_a_delayed_exchange(void **stat
                 metadata_queue(cluster_metadata(service()->cluster), VHOST_DEFAULT, "reminders")->id,
                 on_purged);
     await_call(&purge.data);
-    assert_true(purge.count == 1 && purge.spared == 1);
+    assert_true(purge.count == 1 && purge.purge.spared == 1);
     subscribe(&a, "\n");
     expect_bodies(&a, "");
     run_loop_for(cluster.env, 3000);

@@ -345,7 +345,7 @@ static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **st
     monitor_each_alert(monitoring_of(f.at[f.follower].session.service)->monitor, &f.at[f.follower].session,
                        find_disk_alert, message);
     assert_non_null(strstr(message, "the largest data: queue 'x' in vhost '/'"));
-    assert_non_null(strstr(message, "`flotilla queue purge x --vhost /`"));
+    assert_non_null(strstr(message, "`flotilla queue purge x --vhost / --all`"));
 
     test_consume(r, &f.at[f.leader], queue_id, 0);
     test_receiver_expect_in_order(r, p->sent - 1);
