@@ -132,11 +132,11 @@ static void copy_from_next_node(const char *path)
 }
 
 static const struct startup_fault startup_faults[] = {
-    {"journal", "flip at the journal's beginning", flip_first, "emove this node's data directory"},
-    {"journal", "flip in the journal", flip_middle, "emove this node's data directory"},
-    {"journal", "journal zeroed in the middle", zero_middle, "emove this node's data directory"},
+    {"journal", "flip at the journal's beginning", flip_first, "move the directory aside"},
+    {"journal", "flip in the journal", flip_middle, "move the directory aside"},
+    {"journal", "journal zeroed in the middle", zero_middle, "move the directory aside"},
     {"journal", "journal gone", remove_file, "journal is missing"},
-    {"journal", "journal empty", empty_file, "emove this node's data directory"},
+    {"journal", "journal empty", empty_file, "move the directory aside"},
     {"journal", "another node's journal", copy_from_next_node, "journal belongs to node"},
     {"identity", "another node's identity", copy_from_next_node, "belongs to node"},
 };
