@@ -12,6 +12,7 @@
 #include "node/cluster/role/role_state.h"
 #include "node/cluster/secrets_state.h"
 #include "node/cluster/upgrade/upgrade.h"
+#include "node/rpc/founding.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -93,6 +94,25 @@ static void check_links(const struct cluster *c, struct problem_list *list)
         problem_add_count(list, PROBLEM_LINK_RELAYED,
                           "%u direct link%s failed: traffic from node %" PRIu32 " %s", count,
                           count == 1 ? " has" : "s have", host_of_node(cluster_self(c)), text);
+}
+
+static void check_founding(const struct cluster *c, struct problem_list *list)
+{
+    char ids[NODE_SET_TEXT_SIZE];
+    struct node_set foreign = {0};
+    for (unsigned i = 0; i < peers_host_count(c) && foreign.count < NODE_SET_MAX; i++) {
+        if (rpc_peer_is_foreign(cluster_options(c)->rpc, peers_of(c)->entries[i].id)) {
+            node_set_add(&foreign, peers_of(c)->entries[i].id);
+        }
+    }
+
+    if (foreign.count > 0) {
+        problem_add(
+            list, PROBLEM_OTHER_CLUSTER,
+            "this node and node%s %s belong to two clusters with the same cluster id: one of them was "
+            "founded when the nodes started on empty data directories",
+            foreign.count > 1 ? "s" : "", node_set_format(&foreign, ids));
+    }
 }
 
 /* Returns true if a move is adding or removing this node's replica, which is then in no in-sync set. */
@@ -183,6 +203,7 @@ static void find_problems(struct cluster *c, struct problem_list *list)
     if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);
     }
+    check_founding(c, list);
     known_losses_check(c, list);
     clock_check(c, list);
     check_links(c, list);

@@ -101,7 +101,8 @@ static const struct alert_rule rules[] = {
     {"peer_messages_corrupt", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/troubleshoot.md#report-a-bug",
      "Check the memory and the network cards of the nodes, and that only nodes can reach the peer port."},
 
-    /* The problems of cluster/common/problems.h, which has their advice. The first four are normal for a short time.
+    /* The problems of cluster/common/problems.h, which has their advice. The first four are normal for a
+     * short time.
      */
     {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/nodes.md#add-a-node", NULL},
@@ -118,6 +119,7 @@ static const struct alert_rule rules[] = {
     {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
     {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,
      "how-to/lost-majority.md#disks-that-are-lost-or-rolled-back", NULL},
+    {"other_cluster", ALERT_ON_NODE, ERROR, 0, 400, "how-to/lost-majority.md#all-nodes-started-empty", NULL},
     {"doubtful_write", ALERT_ON_NODE, ERROR, 5000, 400, "how-to/repair-corruption.md#a-doubtful-last-write",
      NULL},
     {"data_loss", ALERT_ON_CLUSTER, ERROR, 0, 400, "how-to/repair-corruption.md#accept-a-loss", NULL},

@@ -212,6 +212,11 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
             error, ERR_CLUSTER_MISMATCH,
             "node %u belongs to cluster %.60s, this node to %.60s: check the addresses in --peers",
             hello->node_id, hello->cluster_id, rpc->cluster_id);
+    if (founding_differs(rpc, hello->founding_id))
+        return error_set(error, ERR_CLUSTER_MISMATCH,
+                         "nodes %u and %u belong to separately founded clusters with the same cluster id: "
+                         "check that each runs on its original data directory, and keep all directories",
+                         host_of_node(hello->node_id), host_of_node(rpc->options.node_id));
     if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION)
         return error_set(
             error, ERR_UNSUPPORTED_VERSION,
@@ -332,18 +337,19 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
 {
     const struct rpc *rpc = in->rpc;
     int status = error->code;
+    const bool knows_cluster_id = strcmp(hello->cluster_id, rpc->cluster_id) == 0;
     char other_cluster[] =
         "it belongs to another cluster: check the addresses in --peers; its log has both ids. "
         "If this node replaces a lost one at a new address, set replaces to its id";
     Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
     response.error = status;
-    response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : error->message;
+    response.message = knows_cluster_id ? error->message : other_cluster;
     if (status != ERR_CLUSTER_MISMATCH) {
         response.version = PEER_PROTOCOL_VERSION;
         response.min_feature_level = rpc->feature_levels.min;
         response.max_feature_level = rpc->feature_levels.max;
     }
-    if (status == ERR_CLUSTER_MISMATCH && claim_earns_cluster_id(rpc, hello, in->credentials != NULL))
+    if (!knows_cluster_id && claim_earns_cluster_id(rpc, hello, in->credentials != NULL))
         response.cluster_id = rpc->cluster_id;
     if (status == ERR_NODE_MISMATCH) {
         response.is_duplicate = is_duplicate(rpc, hello) || !has_valid_claim(rpc, hello);
@@ -358,11 +364,20 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
     if (status == 0) {
         response.node_id = rpc->options.node_id;
         response.session = rpc->session;
+        response.founding_id = rpc->founding_id;
         response.claim = claim_of_self(rpc);
         response.restore_id = rpc->restore.id;
         response.restore_version = rpc->restore.version;
     }
     respond(in, frame, &response.base);
+}
+
+/* While the link is up, only the process at its other end speaks for the peer. */
+static void note_founding_id(struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    if (p != NULL && p->state != PEER_UP && strcmp(hello->cluster_id, rpc->cluster_id) == 0)
+        p->founding_id = hello->founding_id;
 }
 
 /* Returns 0, ERR_PROTOCOL, or ERR_CLOSED if it has closed the connection. */
@@ -384,6 +399,7 @@ static int on_hello(struct inbound *in, const struct frame *frame)
         return ERR_CLOSED;
     }
     struct rpc_peer *p = status == 0 ? peer_accept_hello(rpc, hello) : NULL;
+    note_founding_id(rpc, hello);
     respond_to_hello(in, frame, hello, &error);
     if (status != 0) {
         security_report_rejection(rpc, in->stream, REJECTION_HELLO, error.message);
@@ -472,6 +488,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     response.directory_id = rpc->generation.directory_id;
     response.generation = rpc->generation.count;
     response.stands_in = claim_yields(rpc);
+    response.founding_id = rpc->founding_id;
     respond(in, frame, &response.base);
 }
 

@@ -173,6 +173,7 @@ struct rpc_peer {
     uint64_t generation_session;  /* The process that reported it. */
     uint64_t stand_in_session;    /* The process that has reported claim_yields, or 0. */
     uint64_t displaced_session;   /* The stand-in whose former directory has returned, or 0. */
+    uint64_t founding_id;         /* The last that the peer has announced, or 0. */
     bool blocked;                 /* Set by rpc_block_peers. */
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
     bool suspect;
@@ -241,6 +242,7 @@ struct rpc {
     struct peer_address address; /* This node's own. */
     uint64_t address_version;
     struct generation generation;
+    uint64_t founding_id; /* 0 until it is known. */
     struct {
         struct rpc_claim_options own;
         struct state_machine machine;
@@ -326,6 +328,10 @@ void rpc_stream_closed(struct rpc *rpc);
 
 /* Returns NULL for an unknown node. */
 struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id);
+/* Returns true if this founding id and the node's own are both known, and differ. */
+bool founding_differs(const struct rpc *rpc, uint64_t founding_id);
+/* Closes both connections of a peer that has turned out to have another founding id. */
+void founding_check_peer(struct rpc_peer *p);
 /* Returns true if the id names another core of this process. */
 static inline bool is_sibling(const struct rpc *rpc, uint32_t id)
 {

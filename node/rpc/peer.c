@@ -230,6 +230,7 @@ static void send_hello(struct rpc_peer *p)
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
     hello.min_version = hello.max_version = PEER_PROTOCOL_VERSION;
     hello.cluster_id = rpc->cluster_id;
+    hello.founding_id = rpc->founding_id;
     hello.node_id = rpc->options.node_id;
     hello.to_node_id = p->id;
     hello.session = rpc->session;
@@ -346,6 +347,7 @@ static void start_link(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
     else if (p->ended_session == r->session)
         p->ended_session = 0; /* A firewall, not an exit, had rejected the connection. */
     p->session = r->session;
+    p->founding_id = r->founding_id;
     p->state = PEER_UP;
     rpc->was_accepted = true;
     p->handover = HANDOVER_NONE;
@@ -398,6 +400,11 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         report_expulsion(p, r);
         p->backoff_ms = BACKOFF_MAX_MS;
         peer_fail(p, r->error ? (int)r->error : ERR_NODE_MISMATCH, "hello");
+        route_hello_rejected(p, is_direct);
+        return;
+    }
+    if (founding_differs(rpc, r->founding_id)) { /* This node has learned its own since its HELLO. */
+        peer_fail(p, ERR_CLUSTER_MISMATCH, "hello");
         route_hello_rejected(p, is_direct);
         return;
     }
@@ -500,6 +507,12 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
         postpone_ping(p);
     if (r == NULL)
         return;
+    p->founding_id = r->founding_id;
+    if (founding_differs(p->rpc, p->founding_id)) {
+        founding_check_peer(p);
+        return;
+    }
+
     p->stand_in_session = r->stands_in ? p->session : 0;
     peer_learn_generation(p, (struct generation){r->directory_id, r->generation});
 }

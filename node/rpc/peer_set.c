@@ -5,6 +5,7 @@
  * process with the same id therefore cannot take the place of a node that still responds. */
 #include "node/config/address.h"
 #include "node/env/sabotage.h"
+#include "node/rpc/founding.h"
 #include "node/rpc/internal.h"
 #include "node/rpc/siblings.h"
 #include "proto/util/units.h"
@@ -164,6 +165,36 @@ bool peer_is_outdated(const struct rpc *rpc, const Flotilla__PeerHello *hello)
     return p != NULL && hello->session != p->generation_session &&
            generation_precedes((struct generation){hello->directory_id, hello->generation}, p->generation) &&
            !env_sabotaged(rpc->options.env, SABOTAGE_OUTDATED_ACCEPTED);
+}
+
+/* ---- founding ids ---- */
+
+bool founding_differs(const struct rpc *rpc, uint64_t founding_id)
+{
+    return founding_id != 0 && rpc->founding_id != 0 && founding_id != rpc->founding_id;
+}
+
+void founding_check_peer(struct rpc_peer *p)
+{
+    if (!founding_differs(p->rpc, p->founding_id))
+        return;
+
+    inbound_close_peer(p);
+    if (p->state == PEER_UP)
+        peer_fail(p, ERR_CLUSTER_MISMATCH, "founding");
+}
+
+void rpc_set_founding_id(struct rpc *rpc, uint64_t founding_id)
+{
+    rpc->founding_id = founding_id;
+    for (unsigned i = 0; i < rpc->peer_count; i++)
+        founding_check_peer(rpc->index[i]);
+}
+
+bool rpc_peer_is_foreign(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL && founding_differs(rpc, p->founding_id);
 }
 
 /* ---- restores ---- */

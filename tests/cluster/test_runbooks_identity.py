@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""test_runbooks_identity.py BUILD_DIR [TEST...]: nodes that start without their data directories; see runbook.py."""
+"""test_runbooks_identity.py BUILD_DIR [TEST...]: nodes that start on the wrong data directories; see runbook.py."""
 import os
 import re
 import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import rehearsal, wrapper
+from runbook import command_in, rehearsal, wrapper
 from test_http_api import run_cases
 
 
@@ -76,6 +76,29 @@ def test_most_disks_are_not_mounted():
             mount(r, node)
         for node in 1, 2, 3:
             r.restart(node)
+
+
+def test_no_disk_is_mounted():
+    """The empty cluster restarts, which gives it higher terms than the original has."""
+    with rehearsal() as r:
+        r.clients.stop()
+        for node in 1, 2, 3:
+            unmount(r, node)
+        for _ in range(3):
+            r.local("stop")
+            r.local("start")
+        r.tool("topic", "create", "logs")
+        r.tool("produce", "logs", "stray")
+
+        mount(r, 3)
+        r.restart(3, check=False)
+        advice = r.expect("other_cluster", "original data directory", "may have accepted records")
+        assert "stray" in r.shell(f"{command_in(advice, 'flotilla log dump')} {r.directory}/node-1/data", check=False)
+        for node in 2, 1:
+            mount(r, node)
+            r.restart(node, check=False)
+        r.wait_until_healthy()
+        assert r.report("losses")["items"] == []
 
 
 run_cases(globals())

@@ -22,7 +22,7 @@ const REMEDIES = [
     backup_behind backup_claimed backup_conflict backup_damaged backup_history_damaged demoted history_kept remote_object_damaged
     remote_storage_failing restore_stuck restore_unfinished superseded unassigned waiting_for_archive` },
   { label: 'Open nodes', page: () => link('nodes'), codes: `
-    awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority replica_missing replica_move_stuck under_replicated upgrade_incomplete` },
+    awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority other_cluster replica_missing replica_move_stuck under_replicated upgrade_incomplete` },
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
     audit_incomplete compaction_failing descriptors_low issuer_unreachable memory_high peer_messages_corrupt tombstones_held transaction_overdue
     certificate_expired certificate_expiring certificate_expiry_imminent certificate_reload_failing certificate_revoked revocation_list_due

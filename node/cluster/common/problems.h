@@ -46,6 +46,10 @@ enum problem_severity {
       "Start the missing node. If it cannot return, stop this node and run `flotillad "                      \
       "--drop-doubtful-writes` with its settings, which first shows the cost. See "                          \
       "docs/how-to/repair-corruption.md.")                                                                   \
+    X(OTHER_CLUSTER, "other_cluster", UNHEALTHY,                                                             \
+      "Mount each node's volume, and restart the node on its original data directory. Keep the other "       \
+      "directories: their cluster may have accepted records, which `flotilla log dump --records` reads. "    \
+      "See docs/how-to/lost-majority.md.")                                                                   \
     X(DATA_LOSS, "data_loss", UNHEALTHY,                                                                     \
       "Run `flotilla cluster losses`. A disk snapshot or the backup may still have the records: see "        \
       "docs/how-to/repair-corruption.md. Otherwise run `flotilla cluster accept-loss --all`.")               \

@@ -6,6 +6,7 @@
 #include "node/cluster/upgrade/automatic.h"
 #include "node/cluster/upgrade/feature_levels.h"
 #include "node/cluster/upgrade/upgrade.h"
+#include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -133,6 +134,10 @@ static void create_offsets_topic(struct cluster *c)
     struct plan plan = {0};
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     if (plan_internal_topic(c, OFFSETS_TOPIC, cluster_options(c)->offsets_partitions, &plan, &command) == 0) {
+        /* A forced recovery can lose the topic, and the other nodes still expect the same founding id. */
+        if (peers_of(c)->founding_id != 0) {
+            store_be64(plan.topic_id, peers_of(c)->founding_id);
+        }
         controller_propose_task(c, &command, &controller->is_creating_offsets);
     }
     plan_free(&plan);

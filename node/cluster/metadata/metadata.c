@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/env/sabotage.h"
+#include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -555,6 +556,15 @@ void metadata_each_topic(const struct metadata *m, void (*each)(void *data, cons
 bool metadata_has_deleted_topics(const struct metadata *m, uint64_t since)
 {
     return m->deleted > since;
+}
+
+uint64_t metadata_founding_id(const struct metadata *m)
+{
+    if (m->cluster->founding_id != 0)
+        return m->cluster->founding_id;
+
+    const struct topic_meta *topic = metadata_topic(m, OFFSETS_TOPIC);
+    return topic != NULL ? load_be64(topic->id) : 0;
 }
 
 size_t metadata_topic_count(const struct metadata *m)

@@ -236,6 +236,11 @@ size_t metadata_topic_count(const struct metadata *m); /* Without the private to
 size_t metadata_node_count(const struct metadata *m);
 size_t metadata_partition_count(const struct metadata *m); /* With those of the private topics. */
 
+/* Returns the random number that tells this cluster from others with its cluster id (rpc/founding.h), or 0
+ * while it is being founded. It is the first 8 bytes, big-endian, of the id of OFFSETS_TOPIC, which every
+ * cluster creates before it serves. A restore replaces that topic, and records the number instead. */
+uint64_t metadata_founding_id(const struct metadata *m);
+
 /* Returns the value that was set for the topic, or NULL if the default applies. */
 const char *topic_setting(const struct topic_meta *topic, const char *name);
 /* Returns the cluster-wide default that applies to the topic if it has no value of its own, or NULL. A NULL

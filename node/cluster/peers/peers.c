@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/rpc/claims.h"
+#include "node/rpc/founding.h"
 #include "node/rpc/siblings.h"
 #include "proto/directory_advice.h"
 #include "proto/error.h"
@@ -261,6 +262,8 @@ static void load_book(struct cluster *c, const struct address_book *book)
     }
     peers_of(c)->is_dirty = was_dirty;
     load_generation(c, book->generation);
+    peers_of(c)->founding_id = book->founding_id;
+    rpc_set_founding_id(cluster_options(c)->rpc, book->founding_id);
 }
 
 /* The address book overrides the list. A listed address is still tried if the stored one fails, because nodes
@@ -451,6 +454,17 @@ static void follow_retirements(struct cluster *c)
     }
 }
 
+static void follow_founding_id(struct cluster *c)
+{
+    const uint64_t founding_id = metadata_founding_id(cluster_metadata(c));
+    if (founding_id == 0 || founding_id == peers_of(c)->founding_id)
+        return;
+
+    peers_of(c)->founding_id = founding_id;
+    peers_of(c)->is_dirty = true;
+    rpc_set_founding_id(cluster_options(c)->rpc, founding_id);
+}
+
 static void follow_metadata(struct cluster *c)
 {
     struct peer_table *t = peers_of(c);
@@ -460,6 +474,7 @@ static void follow_metadata(struct cluster *c)
     if (metadata_version(m) == t->version && !becomes_ready && !t->has_parting_peer)
         return;
     t->version = metadata_version(m);
+    follow_founding_id(c);
     follow_retirements(c);
     if (becomes_ready) {
         t->is_ready = true;
@@ -592,6 +607,7 @@ static void save(struct cluster *c)
     for (size_t i = 0; i < t->retired.count; i++)
         id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
+    t->save.book.founding_id = t->founding_id;
     t->save_time(c, &t->save.book);
     t->is_dirty = false;
     t->is_saving = true;

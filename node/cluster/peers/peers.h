@@ -52,6 +52,7 @@ struct peer_table {
     /* The voters of the metadata log. They stay as last seen while this node's replica is closed. */
     struct node_set voters;
     bool is_expected;             /* The metadata log's Raft group has the current list of nodes. */
+    uint64_t founding_id;         /* From the address book until the metadata has one; 0 if unknown. */
     struct generation generation; /* The newest, which may not be durable yet. */
     uint64_t former_directory_id; /* The id that this directory had before it was superseded, or 0. */
     uint64_t generation_sequence; /* The journal's durable sequence number when `generation` advanced. */

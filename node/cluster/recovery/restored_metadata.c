@@ -246,6 +246,7 @@ static void merge_cluster_record(struct metadata *m, const struct metadata *host
 {
     Flotilla__ClusterRecord record = *m->cluster;
     record.balancer_paused = host->cluster->balancer_paused;
+    record.founding_id = metadata_founding_id(host);
     char *digests[2 * DEFINITIONS_FILES_KEPT];
     const Flotilla__ClusterRecord *sources[] = {host->cluster, m->cluster};
     record.definitions_files = digests;

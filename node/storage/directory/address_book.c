@@ -77,6 +77,8 @@ static bool decode_line(const char *line, struct address_book *book)
         return saved_time_is_in_range(t->time_ms) && saved_time_is_in_range(t->wall_ms) &&
                saved_time_is_in_range(t->clock_ms) && saved_time_is_in_range(t->uptime_ms) &&
                decode_steps(line, &book->steps);
+    if (sscanf(line, "founding_id=%" SCNx64, &book->founding_id) == 1)
+        return book->founding_id != 0;
     if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
         id_set_add(&book->retired, e.id);
         return e.id != 0;
@@ -139,6 +141,8 @@ static void encode(const struct address_book *book, struct bytes *out)
             append_line(out, " step=%" PRId64 ",%" PRId64, s->from_ms, s->to_ms);
         append_line(out, "\n");
     }
+    if (book->founding_id != 0)
+        append_line(out, "founding_id=%016" PRIx64 "\n", book->founding_id);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
         append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s", e->id, e->version, e->port,

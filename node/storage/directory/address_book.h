@@ -45,6 +45,7 @@ struct address_book {
     size_t node_count;
     struct id_set retired;        /* Includes the directory's own node once that is retired. */
     struct generation generation; /* That of the directory which contains the book. */
+    uint64_t founding_id;         /* That of its cluster (rpc/founding.h), or 0 if it is unknown. */
     struct saved_time time;
     struct wall_steps steps;
 };

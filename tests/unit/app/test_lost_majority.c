@@ -105,6 +105,16 @@ static void await_all_ready(void)
         await_reason(i, NULL);
 }
 
+static bool has_problem(unsigned node, const char *code)
+{
+    struct problem_list list;
+    cluster_problems(cluster.nodes[node]->cluster, &list);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].code, code) == 0)
+            return true;
+    return false;
+}
+
 static void assert_no_controller_for_long(void)
 {
     run_for(10000);
@@ -291,12 +301,49 @@ static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **sta
     client_close(&c);
     for (int starts = 0; starts < 2; starts++) {
         start(SURVIVOR);
-        await_reason(SURVIVOR, "the metadata replica is stopped");
         run_for(5000);
+        assert_true(has_problem(SURVIVOR, "other_cluster"));
         local_nodes_kill_node(&cluster, SURVIVOR);
     }
-    assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), ERR_CLUSTER_MISMATCH);
     recover_from_survivor();
+}
+
+/* Its restarts give the empty cluster the higher terms. */
+static void test_original_disks_return_one_by_one_to_an_empty_cluster(void **state)
+{
+    static const char *const names[NODES] = {"shelf1", "shelf2", "shelf3"};
+    uint8_t other[16];
+    (void)state;
+    write_and_kill_all();
+    for (unsigned i = 0; i < NODES; i++) {
+        backups[i] = sim_host_create(cluster.sim, names[i]);
+        sim_host_kill(backups[i]);
+        sim_disk_swap(cluster.hosts[i], backups[i]);
+        wipe(i);
+    }
+
+    for (int starts = 0; starts < 3; starts++) {
+        kill_all();
+        start_majority();
+        start(SURVIVOR);
+        await_all_ready();
+    }
+    create(0, "kept", 1, NODES, other);
+    write_records(0, "kept", other, 0, "other", 1);
+
+    for (unsigned i = NODES; i-- > 0;) {
+        local_nodes_kill_node(&cluster, i);
+        sim_disk_swap(cluster.hosts[i], backups[i]);
+        start(i);
+        run_for(5000);
+        for (unsigned k = 0; k < NODES; k++) {
+            assert_int_equal(readiness_contradicted(cluster.nodes[k]->cluster), 0);
+            assert_int_equal(has_problem(k, "other_cluster"), i > 0);
+        }
+    }
+    await_all_ready();
+    assert_records("kept", topic_id, 0, "kept");
+    assert_int_equal(known_losses_open(cluster_metadata(cluster.nodes[0]->cluster), NULL), 0);
 }
 
 /* ---- rolled-back nodes ---- */
@@ -411,6 +458,8 @@ static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
     await_reason(SURVIVOR, "the metadata replica is stopped");
     run_for(3000);
     assert_int_equal(recorded_fork(), METADATA_GROUP_ID);
+    local_nodes_kill_node(&cluster, SURVIVOR);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), ERR_CLUSTER_MISMATCH);
     recover_from_survivor();
     assert_records("single", single, partition, "single");
 }
@@ -728,6 +777,7 @@ int main(void)
         TEST(test_force_bootstrap_waits_if_a_peer_holds_data),
         TEST(test_repair_commands_reject_wrong_data_directory),
         TEST(test_node_keeps_its_files_after_its_peers_force_bootstrap),
+        TEST(test_original_disks_return_one_by_one_to_an_empty_cluster),
         TEST(test_replica_stays_stopped_across_restart_after_its_peers_roll_back),
         TEST(test_replica_stops_when_snapshot_conflicts_with_its_committed_records),
         TEST(test_discarded_replica_is_refilled_by_its_leader),

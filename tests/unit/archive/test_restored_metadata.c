@@ -122,6 +122,21 @@ static void test_replication_factor_fits_the_host_and_can_grow_back(void **state
     }
 }
 
+/* The nodes switch at different times, and the source's own disks may return afterwards. */
+static void test_restored_cluster_keeps_its_own_founding_id(void **state)
+{
+    (void)state;
+    struct metadata *archived = with_nodes(7, 3), *host = with_nodes(7, 3);
+    add_topic(archived, NULL, OFFSETS_TOPIC, 1, 3, 0);
+    add_topic(host, NULL, OFFSETS_TOPIC, 1, 3, 0)->id[7] = 1;
+    const uint64_t own = metadata_founding_id(host);
+    assert_int_not_equal(own, metadata_founding_id(archived));
+
+    struct metadata *m = restore(archived, host);
+    assert_int_equal(metadata_founding_id(m), own);
+    metadata_destroy(m);
+}
+
 static void test_placement_spans_racks_and_changes_little_with_a_new_node(void **state)
 {
     (void)state;
@@ -582,6 +597,7 @@ int main(void)
     seed = unit_seed();
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replication_factor_fits_the_host_and_can_grow_back),
+        cmocka_unit_test(test_restored_cluster_keeps_its_own_founding_id),
         cmocka_unit_test(test_placement_spans_racks_and_changes_little_with_a_new_node),
         cmocka_unit_test(test_nothing_refers_to_the_old_nodes),
         cmocka_unit_test(test_ids_skip_those_of_both_clusters),

@@ -2,6 +2,7 @@
 #include "node/rpc/access_order.h"
 #include "node/rpc/claims.h"
 #include "node/rpc/cluster_level.h"
+#include "node/rpc/founding.h"
 #include "node/rpc/join.h"
 #include "proto/util/memory.h"
 #include "tests/unit/cluster/fake_consensus.h"
@@ -65,6 +66,17 @@ void rpc_report_lack(struct rpc *rpc, enum claim_lack lack)
 bool rpc_is_refilling(const struct rpc *rpc)
 {
     (void)rpc;
+    return false;
+}
+
+void rpc_set_founding_id(struct rpc *rpc, uint64_t founding_id)
+{
+    (void)rpc, (void)founding_id;
+}
+
+bool rpc_peer_is_foreign(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc, (void)node_id;
     return false;
 }
 

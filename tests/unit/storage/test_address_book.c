@@ -24,6 +24,7 @@ static int set_up(void **state)
     address_book_add(&book, 70000, "fe80::1%eth0", 65535, UINT64_MAX)->seen =
         (struct generation){UINT64_MAX, UINT64_MAX - 1};
     id_set_add(&book.retired, 2);
+    book.founding_id = UINT64_MAX - 2;
     assert_int_equal(env_dir_create(f.env, "/data"), 0);
     assert_int_equal(address_book_write(f.env, "/data", &book), 0);
     address_book_close(&book);
@@ -43,6 +44,7 @@ static void test_book_reads_back_as_written(void **state)
     struct address_book book;
     assert_int_equal(address_book_read(f->env, "/data", &book), 0);
     assert_int_equal(book.node_count, 2);
+    assert_int_equal(book.founding_id, UINT64_MAX - 2);
     const struct address_entry *entry = address_book_find(&book, 70000);
     assert_string_equal(entry->host, "fe80::1%eth0");
     assert_int_equal(entry->port, 65535);
