@@ -132,3 +132,37 @@ bool claim_is_displaced(const struct rpc *rpc, const Flotilla__PeerHello *hello)
     const struct rpc_peer *p = peer_find(rpc, hello->node_id);
     return p != NULL && p->displaced_session != 0 && p->displaced_session == hello->session;
 }
+
+/* ---- rivals ---- */
+
+/* A restart also looks like a duplicate, while the link to the former process is half-open or that process's
+ * HELLO is delayed. Both must therefore prove that they ran after the first rejection: the rival by a retry,
+ * and then the peer by its response to a ping. A directory has a lock, so they run on two. */
+void claim_note_rival(struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    struct rival *rival = &p->rival;
+    if (hello->directory_id == 0)
+        return;
+
+    if (rival->session != hello->session || rival->peer_session != p->session) {
+        *rival = (struct rival){.session = hello->session,
+                                .peer_session = p->session,
+                                .generation = {hello->directory_id, hello->generation},
+                                .rejections = hello->duplicate_rejections};
+    } else if (hello->duplicate_rejections > rival->rejections) {
+        rival->has_retried = true;
+        peer_send(p, &(struct rpc_message){.type = FRAME_PEER_PING,
+                                           .correlation = RIVAL_CORRELATION,
+                                           .ignores_queue_limit = true});
+    }
+}
+
+void claim_confirm_rival(struct rpc_peer *p)
+{
+    const struct rival *rival = &p->rival;
+    /* The known generation is a former process's until this one has reported its own. */
+    if (rival->has_retried && rival->peer_session == p->session && p->generation_session == p->session &&
+        rival->generation.directory_id == p->generation.directory_id)
+        NOTIFY_OBSERVERS(p->rpc, copy_rejected, p->id, rival->generation);
+}

@@ -12,6 +12,9 @@
  * expel the process as soon as that directory connects. An OWNER is never expelled for it: the former
  * directory then has nothing of its own, and lacks the owner's votes and writes. It is accepted once the
  * owner has stopped.
+ *
+ * Of two processes on copies of one directory, the first to connect keeps the id. The other, its *rival*, may
+ * have the original, so the peers report it (rpc_observer.copy_rejected).
  */
 #ifndef RPC_CLAIMS_H
 #define RPC_CLAIMS_H

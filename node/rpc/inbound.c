@@ -391,8 +391,11 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     if (!authenticate_hello(in, hello))
         return ERR_CLOSED;
     int status = check_hello(rpc, hello, &error);
-    if (status == ERR_NODE_MISMATCH && hello->to_node_id == rpc->options.node_id)
+    if (status == ERR_NODE_MISMATCH && hello->to_node_id == rpc->options.node_id) {
         claim_displace_stand_in(rpc, hello);
+        if (is_duplicate(rpc, hello))
+            claim_note_rival(rpc, hello);
+    }
     if (status == 0 &&
         peer_has_switched(rpc, (struct rpc_restore){hello->restore_id, hello->restore_version})) {
         inbound_close(in);

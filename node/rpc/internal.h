@@ -138,6 +138,18 @@ struct peer_address {
     uint16_t port;
 };
 
+/* The correlation id of the ping that checks whether a peer runs at the same time as its rival. */
+#define RIVAL_CORRELATION (UINT64_MAX - 1)
+
+/* A rejected process that has the node id and the directory id of a connected peer (claims.h). */
+struct rival {
+    uint64_t session;
+    uint64_t peer_session; /* The process that the link reached at the first rejection. */
+    struct generation generation;
+    uint32_t rejections; /* The number that its first HELLO reported. */
+    bool has_retried;    /* It has sent a HELLO after it read a rejection. */
+};
+
 /* The addresses of a peer, in the order in which they are tried. */
 enum peer_target { TARGET_KNOWN, TARGET_FALLBACK, TARGET_GOSSIPED, TARGET_COUNT };
 
@@ -173,6 +185,7 @@ struct rpc_peer {
     uint64_t generation_session;  /* The process that reported it. */
     uint64_t stand_in_session;    /* The process that has reported claim_yields, or 0. */
     uint64_t displaced_session;   /* The stand-in whose former directory has returned, or 0. */
+    struct rival rival;           /* The last one, or a zeroed struct. */
     uint64_t founding_id;         /* The last that the peer has announced, or 0. */
     bool blocked;                 /* Set by rpc_block_peers. */
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
@@ -535,5 +548,9 @@ bool claim_earns_cluster_id(const struct rpc *rpc, const Flotilla__PeerHello *he
 /* Expels the process that stands in for the sender's directory, if there is one. */
 void claim_displace_stand_in(struct rpc *rpc, const Flotilla__PeerHello *hello);
 bool claim_is_displaced(const struct rpc *rpc, const Flotilla__PeerHello *hello);
+/* Must be called for each HELLO that is rejected because the link reaches another process. */
+void claim_note_rival(struct rpc *rpc, const Flotilla__PeerHello *hello);
+/* Handles the response to a ping with RIVAL_CORRELATION. */
+void claim_confirm_rival(struct rpc_peer *p);
 
 #endif

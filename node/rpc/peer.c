@@ -245,6 +245,7 @@ static void send_hello(struct rpc_peer *p)
     hello.directory_id = rpc->generation.directory_id;
     hello.generation = rpc->generation.count;
     hello.claim = claim_of_self(rpc);
+    hello.duplicate_rejections = p->duplicate_rejections;
     hello.seeks_cluster_id = claim_seeks_cluster_id(rpc);
     hello.restore_id = rpc->restore.id;
     hello.restore_version = rpc->restore.version;
@@ -325,13 +326,16 @@ static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloR
     return false;
 }
 
-/* Of two processes with one id, only the one that no peer has ever accepted gives up. */
+/* Of two processes with one id, only the one that no peer has ever accepted gives up. An outdated
+ * one retries once, because the peer reports it only then (claim_note_rival). */
 static void report_expulsion(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     p->duplicate_rejections = r->is_duplicate ? p->duplicate_rejections + 1 : 0;
+    const bool is_outdated = r->is_outdated && p->duplicate_rejections != 1;
+
     if (r->error == ERR_NODE_RETIRED)
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_RETIRED, r->message);
-    else if (r->is_outdated || (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted))
+    else if (is_outdated || (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted))
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_MISMATCH, r->message);
     else if (r->is_superseded)
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_FENCED_MEMBER, r->message);
@@ -488,6 +492,10 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
         p->handover = HANDOVER_CONNECTING;
         close_stream(p);
         peer_connect(p);
+        return;
+    }
+    if (frame->head.correlation == RIVAL_CORRELATION) {
+        claim_confirm_rival(p);
         return;
     }
     liveness_peer_responded(p, frame->head.correlation);

@@ -153,6 +153,9 @@ struct rpc_observer {
      * ERR_CLUSTER_MISMATCH, `reason` is the cluster id that this node has sought (claims.h).
      * ERR_FENCED_MEMBER means that a later data directory has run as this node (proto/generation.h). */
     void (*expelled)(void *data, int status, const char *reason);
+    /* Called, possibly repeatedly, when this node has rejected a process that runs at the same time as the
+     * peer, on another copy of its data directory. `generation` is that of the rejected copy. */
+    void (*copy_rejected)(void *data, uint32_t node_id, struct generation generation);
     struct list node; /* private */
 };
 /* The observer must stay in place until it is removed or rpc_close is called. */

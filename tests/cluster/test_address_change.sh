@@ -95,6 +95,9 @@ wait_for grep -q 'belongs to another cluster' 5.log
 exits_with 4 4 "node 3 runs at 127.0.0.1:$((base + 43)) already"
 stop 5
 all_know 3 4 || fail "the copy has changed the address of node 3"
+reports_copy() { flotilla cluster losses 1 | grep 'two copies'; }
+wait_for reports_copy
+flotilla cluster accept-loss --all --yes >out
 works
 
 # The copy cannot take over after the original has stopped either.

@@ -3,10 +3,12 @@
 import os
 import re
 import shutil
+import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from runbook import command_in, rehearsal, wrapper
+from ports import free_port
+from runbook import TOPIC, command_in, rehearsal, wait_until, wrapper
 from test_http_api import run_cases
 
 
@@ -99,6 +101,48 @@ def test_no_disk_is_mounted():
             r.restart(node, check=False)
         r.wait_until_healthy()
         assert r.report("losses")["items"] == []
+
+
+def start_copy_at_another_address(r, copy):
+    """Returns the command that starts the original on its own peer port, and on other ports for clients."""
+    old, new = r.ports(3)["peer_port"], free_port()
+    r.restart(3, FLOTILLAD=wrapper(r, f'''printf '%s\\n' "$@" >{r.scratch}/arguments
+        set -- "${{@/:{old}/:{new}}}"
+        set -- "${{@/--peer-port=*/--peer-port={new}}}"
+        set -- "${{@/--data-dir=*/--data-dir={copy}}}"'''))
+    with open(f"{r.scratch}/arguments") as file:
+        return ["flotillad", *(re.sub(r"(?<!peer)-port=\d+", lambda _: f"-port={free_port()}", line)
+                               for line in file.read().splitlines())]
+
+
+def test_recent_copy_takes_the_place_of_a_node():
+    with rehearsal() as r:
+        original, copy = f"{r.directory}/node-3/data", f"{r.scratch}/copy"
+        r.tool("topic", "create", "logs", "--assignment", "3")
+        r.tool("produce", "logs", "old")
+        r.local("kill", "3")
+        shutil.copytree(original, copy)
+        r.restart(3)
+        r.tool("produce", "logs", "late")
+        r.wait_until_healthy()
+        r.local("kill", "3")
+        wait_until(lambda: r.clients.send(TOPIC), f"{TOPIC} accepts no writes")
+        shutil.copy(f"{original}/addresses", copy)  # The copy is too recent for its generation to differ.
+
+        command = start_copy_at_another_address(r, copy)
+        rejected = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        assert rejected.returncode == 4, rejected.stderr
+        problem = r.expect("data_loss", "two copies of the data directory of node 3")
+        assert read_logs(r) == ["old"]
+
+        advice = " ".join(r.shell("flotilla cluster losses 1").split())
+        option = command_in(advice, "flotillad").split()[1]
+        r.local("kill", "3")
+        r.restart(3, check=False, FLOTILLAD=wrapper(r, f'set -- "$@" {option}'))
+        r.restart(3)
+        r.follow(problem, "flotilla cluster accept-loss", confirm=True)
+        r.wait_until_healthy()
+        assert read_logs(r) == ["old", "late"]
 
 
 run_cases(globals())

@@ -38,6 +38,9 @@ enum loss_kind {
     /* Every voter of the partition is on a removed node. `occurrence` is the node id of the first. */
     LOSS_REMOVED_REPLICA = 10,
     LOSS_FORK = 11, /* A leader contradicts the committed entries of a partition or of the metadata. */
+    /* Two copies of a node's data directory have run at once, and the rejected one may be the original. It
+     * concerns the whole cluster. The low 32 bits of `occurrence` are the node id. */
+    LOSS_REJECTED_COPY = 12,
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };

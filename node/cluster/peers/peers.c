@@ -167,6 +167,17 @@ static void on_expelled(void *data, int status, const char *reason)
     expel(data, status, reason);
 }
 
+/* Core 0 stands for all directories of its process. */
+static void on_copy_rejected(void *data, uint32_t node_id, struct generation generation)
+{
+    struct cluster *c = data;
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer != NULL && core_of_node(node_id) == 0) {
+        peer->rejected_copy = generation;
+        cluster_wake(c);
+    }
+}
+
 /* The table may spell an address as this node's settings do, and the metadata has the member's own spelling.
  * A node whose metadata has not loaded yet has only its address book. A new core has neither, and
  * cannot object: the founders from which it gets them may have no generation yet. */
@@ -314,7 +325,8 @@ int peers_start(struct cluster *c, const struct cluster_options *options,
     t->observer = (struct rpc_observer){.data = c,
                                         .peer_changed = on_peer_changed,
                                         .address_changed = on_address_changed,
-                                        .expelled = on_expelled};
+                                        .expelled = on_expelled,
+                                        .copy_rejected = on_copy_rejected};
     rpc_add_observer(options->rpc, &t->observer);
     rpc_set_address_check(options->rpc, may_start_empty_at, c);
 

@@ -34,6 +34,8 @@ struct peer_state {
     bool is_leaving;        /* The node was leaving when the metadata last listed it. */
     uint64_t parted_by_ns;  /* For a retired node that is still stopping, the deadline; otherwise 0. */
     struct generation seen; /* The peer's generation as of the last save of the address book. */
+    /* A rejected copy of its directory that the table of losses has yet to record, or a zeroed struct. */
+    struct generation rejected_copy;
 };
 
 struct peer_table {

@@ -75,6 +75,15 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
         return text;
     }
 
+    if (loss->kind == LOSS_REJECTED_COPY) {
+        snprintf(
+            text, LOSS_SUMMARY_SIZE,
+            "two copies of the data directory of node %" PRIu32
+            " have run at once; if the rejected one is the original, the cluster lacks its latest records",
+            (uint32_t)loss->occurrence);
+        return text;
+    }
+
     int used = name_log(m, loss->raft_group_id, text, LOSS_SUMMARY_SIZE);
     if (loss->kind == LOSS_ROLLBACK) {
         snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,

@@ -1,9 +1,10 @@
-/* Reports the two losses that no running replica can report: LOSS_REMOVED_REPLICA and LOSS_FORK. Each check
- * compares the table with the journal and the metadata, so neither a restart nor a new controller loses a
- * report. */
+/* Reports the losses that no running replica can report. The checks for LOSS_REMOVED_REPLICA and LOSS_FORK
+ * compare the table with the journal and the metadata, so neither a restart nor a new controller loses a
+ * report. Each node that has rejected a copy reports LOSS_REJECTED_COPY from its memory. */
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/commands.h"
+#include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/loss_tracking.h"
 #include "node/env/sabotage.h"
@@ -138,6 +139,27 @@ static void check_removed_replicas(struct replica_check *check)
     accept_recovered(check);
 }
 
+/* ---- rejected copies ---- */
+
+/* A rejected copy keeps its generation, so all its starts and all peers report the same loss. */
+static void check_rejected_copies(struct replica_check *check)
+{
+    const struct cluster *c = check->cluster;
+    for (unsigned i = 0, hosts = peers_host_count(c); i < hosts; i++) {
+        struct peer_state *peer = &peers_of(c)->entries[i];
+        const struct generation copy = peer->rejected_copy;
+        if (copy.directory_id == 0)
+            continue;
+
+        const Flotilla__KnownLoss loss = describe(LOSS_REJECTED_COPY, METADATA_GROUP_ID,
+                                                  (copy.directory_id + copy.count) << 32 | peer->id);
+        if (known_loss_find(cluster_metadata(c), &loss) != NULL)
+            peer->rejected_copy = (struct generation){0};
+        else
+            report_if_unknown(check, &loss);
+    }
+}
+
 /* ---- scheduling ---- */
 
 static void on_timer(struct env_timer *timer)
@@ -152,6 +174,7 @@ static void on_timer(struct env_timer *timer)
     } else if (cluster_metadata_current(c)) {
         journal_each(cluster_options(c)->journal, check_fork, &check);
         check_removed_replicas(&check);
+        check_rejected_copies(&check);
     }
     if (check.due > 0)
         replica_losses_step(c);

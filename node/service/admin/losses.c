@@ -20,6 +20,7 @@ static const char *const kinds[LOSS_KINDS] = {[LOSS_HOLE] = "hole",
                                               [LOSS_UNCERTAIN_TAIL] = "uncertain_tail",
                                               [LOSS_REMOVED_REPLICA] = "removed_replica",
                                               [LOSS_FORK] = "fork",
+                                              [LOSS_REJECTED_COPY] = "rejected_copy",
                                               [LOSS_ROLLBACK] = "rollback",
                                               [LOSS_RECOVERY] = "recovery",
                                               [LOSS_RESTORE] = "restore",
@@ -110,6 +111,16 @@ static void add_fork_extent(json_t *cost, const Flotilla__KnownLoss *loss)
                  "acknowledged since the fork, in all logs, and their partitions with a single replica.",
                  host_id);
     add_sentence(cost, "Accepting the loss chooses neither history, and changes no file.");
+}
+
+static void add_copy_extent(json_t *cost, const Flotilla__KnownLoss *loss)
+{
+    add_sentence(cost, "If node %" PRIu32 " runs on its original directory, nothing is lost.",
+                 (uint32_t)loss->occurrence);
+    add_sentence(cost,
+                 "If it runs on the copy, its partitions with a single replica lack the records that the "
+                 "original stored after the copy was made, and new records get their offsets.");
+    add_sentence(cost, "Accepting the loss chooses neither directory, and changes no file.");
 }
 
 static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
@@ -271,6 +282,19 @@ static json_t *way_back_from_removal(const Flotilla__KnownLoss *loss)
     return json_string(text);
 }
 
+static json_t *way_back_to_original(const Flotilla__KnownLoss *loss)
+{
+    char text[LOSS_SUMMARY_SIZE];
+    snprintf(text, sizeof text,
+             "Keep both directories. `flotilla cluster status` shows where node %" PRIu32
+             " runs. If that is the copy, stop it while all other nodes run, run `flotillad "
+             "--accept-restored-copy` with the node's usual settings on the original, and start that. "
+             "Partitions with a single replica then lack what they accepted on the copy, which `flotilla log "
+             "dump --records` reads from its directory. Once the node runs on the original, accept the loss.",
+             (uint32_t)loss->occurrence);
+    return json_string(text);
+}
+
 static const char *fixed_way_back(const Flotilla__KnownLoss *loss)
 {
     if (loss->kind == LOSS_FORK)
@@ -319,6 +343,8 @@ static json_t *way_back(const struct service *s, const Flotilla__KnownLoss *loss
         return way_back_from_rollback(s, loss);
     if (loss->kind == LOSS_REMOVED_REPLICA)
         return way_back_from_removal(loss);
+    if (loss->kind == LOSS_REJECTED_COPY)
+        return way_back_to_original(loss);
     return json_string(fixed_way_back(loss));
 }
 
@@ -347,6 +373,8 @@ static json_t *describe(const struct service *s, const json_t *transactions, con
         json_object_set_new(item, "accepted_by", text_of(loss->accepted_by));
     if (loss->kind == LOSS_FORK)
         add_fork_extent(cost, loss);
+    else if (loss->kind == LOSS_REJECTED_COPY)
+        add_copy_extent(cost, loss);
     else
         add_extent(cost, loss);
     for (size_t i = 0; i < sizeof effects / sizeof effects[0]; i++) {
