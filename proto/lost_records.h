@@ -10,7 +10,12 @@
 /* Every command that can make logs skip offsets shows this before they do. */
 #define OFFSET_JUMP_NOTICE                                                                                   \
     "The offsets of each log that may have lost records jump to about 15 digits, so that none is issued "    \
-    "twice. Tools that subtract offsets, such as Spark, need help: see docs/how-to/restore.md, and the "     \
-    "setting unsafe-offset-jump for a smaller jump."
+    "twice. Tools that subtract offsets, such as Spark, need help: see docs/how-to/restore.md. On nodes "    \
+    "with the setting unsafe-offset-jump, topics jump by that number instead."
+/* Replaces that notice where the setting is known. Its argument is a long long. */
+#define SMALL_JUMP_NOTICE                                                                                    \
+    "The offsets of each topic's partition that may have lost records jump by %lld, the setting "            \
+    "unsafe-offset-jump. One that has lost more records issues offsets twice. Queues and internal topics "   \
+    "keep the large jump: see docs/how-to/restore.md."
 
 #endif

@@ -136,8 +136,8 @@ struct flotilla_surviving_replica {
     int64_t end_offset; /* -1 if the node cannot open the replica before the metadata log is recovered. */
     int intact;         /* Zero if the replica is corrupt, or was still being filled. */
 };
-/* A log that has lost its majority: a partition of a topic or of a queue or, if both names are empty, the
- * metadata. */
+/* A log that may have lost records, and whose offsets therefore jump: a partition of a topic or of a queue
+ * or, if both names are empty, the metadata. */
 struct flotilla_recovered_log {
     const char *topic;
     const char *vhost;
@@ -150,9 +150,10 @@ struct flotilla_recovered_log {
 struct flotilla_recovery {
     const struct flotilla_recovered_log *const *logs;
     size_t count;
+    int64_t offset_jump; /* The setting unsafe-offset-jump if all survivors have the same; otherwise 0. */
 };
 /* Retires nodes that are lost for good, and continues each log that has lost its majority from its best
- * surviving replica. Records that only those nodes had are lost, and their offsets are reused. If
+ * surviving replica. Records that only those nodes had are lost, and the log skips their offsets. If
  * `accept_data_loss` is zero, the call changes nothing and reports what it would do. It needs no controller,
  * and is safe to repeat.
  *

@@ -9,11 +9,11 @@
 #include "node/config/cores.h"
 #include "node/config/memory_budget.h"
 #include "node/env/heap_trim_timer.h"
-#include "node/env/linux/watchdog.h"
-#include "node/frontend/common/ports/file_budget.h"
 #include "node/env/linux/env_posix.h"
 #include "node/env/linux/loop_thread.h"
 #include "node/env/linux/production.h"
+#include "node/env/linux/watchdog.h"
+#include "node/frontend/common/ports/file_budget.h"
 #include "node/frontend/http/console.h"
 #include "proto/error.h"
 #include "proto/lost_records.h"
@@ -364,12 +364,16 @@ static int run(struct node_config *config)
 
 /* Returns false if the operator stops the command. As in the CLI, only a terminal gets a question.
  * --drop-doubtful-writes needs none, because it acts only with =yes. */
-static bool announce_jump(enum repair_command command)
+static bool announce_jump(enum repair_command command, long long offset_jump)
 {
     char line[256] = "";
-    printf("flotillad: " OFFSET_JUMP_NOTICE "\n"
-           "The jump happens when the node starts again. To choose the smaller one, start all nodes with "
-           "--unsafe-offset-jump=N before that.\n");
+    if (offset_jump > 0)
+        printf("flotillad: " SMALL_JUMP_NOTICE "\n", offset_jump);
+    else
+        printf("flotillad: " OFFSET_JUMP_NOTICE "\n");
+    printf("The jump happens when the node starts again. For the smaller one, all nodes must run with "
+           "--unsafe-offset-jump=N by then.\n");
+
     bool asks = command != REPAIR_SHOW_DOUBTS && command != REPAIR_DROP_DOUBTS && isatty(STDIN_FILENO) &&
                 isatty(STDOUT_FILENO);
     if (asks)
@@ -386,7 +390,8 @@ static bool announce_jump(enum repair_command command)
 
 static int repair(const struct node_config *config)
 {
-    if (repair_command_can_jump(config->repair) && !announce_jump(config->repair)) {
+    if (repair_command_can_jump(config->repair) &&
+        !announce_jump(config->repair, config->unsafe_offset_jump)) {
         log_output_fatal("flotillad: nothing was changed\n");
         return EXIT_NOT_STARTED;
     }

@@ -74,6 +74,11 @@ unsigned node_set_host_count(const struct node_set *set)
     return node_set_hosts(set).count;
 }
 
+bool node_set_is_majority(const struct node_set *part, const struct node_set *voters)
+{
+    return 2 * part->count > voters->count && 2 * node_set_host_count(part) > node_set_host_count(voters);
+}
+
 const char *node_set_format(const struct node_set *set, char text[NODE_SET_TEXT_SIZE])
 {
     size_t size = 0;

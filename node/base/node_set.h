@@ -33,6 +33,9 @@ uint32_t node_set_on_host(const struct node_set *set, uint32_t id);
 /* Returns the ids of the members' hosts, in the same order. */
 struct node_set node_set_hosts(const struct node_set *set);
 unsigned node_set_host_count(const struct node_set *set);
+/* Returns true if `part`, a subset of `voters`, can elect and commit. An election needs a majority of the
+ * voters, and a commit also one of their hosts. */
+bool node_set_is_majority(const struct node_set *part, const struct node_set *voters);
 /* Writes the set as "1,4,2" to `text`, and returns that. */
 const char *node_set_format(const struct node_set *set, char text[NODE_SET_TEXT_SIZE]);
 

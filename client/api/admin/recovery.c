@@ -59,6 +59,7 @@ int flotilla_cluster_recover(struct flotilla_client *client, const uint32_t *los
         logs[i] = unpack_log(recovery, response->logs[i]);
     recovery->logs = logs;
     recovery->count = response->n_logs;
+    recovery->offset_jump = response->offset_jump;
     *out = recovery;
     return 0;
 }

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LOST_MAX = 128, TIMEOUT_DEFAULT_MS = 120000 };
+enum { NOTICE_SIZE = 400, LOST_MAX = 128, TIMEOUT_DEFAULT_MS = 120000 };
 
 /* Parses a list such as "2,3". Returns the number of ids, or 0 if the list is invalid. */
 static size_t parse_ids(const char *text, uint32_t ids[LOST_MAX])
@@ -106,8 +106,17 @@ static void print_table(const struct flotilla_recovery *recovery)
     cli_table_destroy(table);
 }
 
+static const char *jump_notice(const struct flotilla_recovery *recovery, char text[NOTICE_SIZE])
+{
+    if (recovery->offset_jump == 0)
+        return OFFSET_JUMP_NOTICE;
+    snprintf(text, NOTICE_SIZE, SMALL_JUMP_NOTICE, (long long)recovery->offset_jump);
+    return text;
+}
+
 static void print_text(const struct flotilla_recovery *recovery, bool acted)
 {
+    char notice[NOTICE_SIZE];
     size_t empty = 0;
     if (recovery->count == 0) {
         puts(acted ? "no log lacks a majority; the lost nodes are retired"
@@ -119,16 +128,15 @@ static void print_text(const struct flotilla_recovery *recovery, bool acted)
         empty += recovery->logs[i]->survivor_count == 0;
     if (acted)
         printf("\nrecovered logs: %zu, without a survivor: %zu; the lost nodes are retired\n"
-               "The records from END OFFSET on are lost. New records get much higher offsets.\n"
+               "Any records from END OFFSET on are lost, and the offsets of these logs jump.\n"
                "Next, add nodes, as docs/how-to/lost-majority.md describes.\n",
                recovery->count, empty);
     else
         printf(
-            "\nlogs without a majority: %zu, without a survivor: %zu; nothing was "
-            "changed\n" OFFSET_JUMP_NOTICE "\n"
+            "\nlogs that may have lost records: %zu, without a survivor: %zu; nothing was changed\n%s\n"
             "If a lost node's data directory still exists, keep it: `flotilla log dump --records` reads it.\n"
             "To give up everything that only the lost nodes have, repeat this with --accept-data-loss.\n",
-            recovery->count, empty);
+            recovery->count, empty, jump_notice(recovery, notice));
 }
 
 static int recover(const struct cli_command *self, int argc, char **argv)
@@ -156,14 +164,24 @@ static int recover(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "--lost needs the ids of the lost nodes, such as --lost 2,3");
         return CLI_USAGE;
     }
-    if (accepts && (rc = deletion_confirm_notice(self, yes || s.target.json, OFFSET_JUMP_NOTICE)) != CLI_OK)
-        return rc;
     rc = cli_open(self, &s);
     if (rc != CLI_OK)
         return rc;
 
-    rc = flotilla_cluster_recover(s.client, lost, count, accepts, (int)s.target.timeout_ms, &recovery,
-                                  CLI_ERROR(s));
+    /* Only the survivors know the size of the jump, so a check comes first. */
+    const int timeout_ms = (int)s.target.timeout_ms;
+    rc = flotilla_cluster_recover(s.client, lost, count, false, timeout_ms, &recovery, CLI_ERROR(s));
+    if (rc == 0 && accepts) {
+        char notice[NOTICE_SIZE];
+        int answer = deletion_confirm_notice(self, yes || s.target.json, jump_notice(recovery, notice));
+        flotilla_result_free(recovery);
+        if (answer != CLI_OK) {
+            (void)cli_end(self, &s, 0);
+            return answer;
+        }
+        rc = flotilla_cluster_recover(s.client, lost, count, true, timeout_ms, &recovery, CLI_ERROR(s));
+    }
+
     if (rc == 0)
         (s.target.json ? print_json : print_text)(recovery, accepts);
     flotilla_result_free(recovery);

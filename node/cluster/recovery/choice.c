@@ -25,8 +25,7 @@ static bool are_intact_majority(const struct surviving_replicas *s, const struct
     for (unsigned i = 0; i < s->count; i++)
         if (s->list[i].position.is_intact && node_set_has(voters, s->list[i].node_id))
             node_set_add(&intact, s->list[i].node_id);
-    /* An election needs a majority of the voters, and a commit also one of their hosts. */
-    return 2 * intact.count > voters->count && 2 * node_set_host_count(&intact) > node_set_host_count(voters);
+    return node_set_is_majority(&intact, voters);
 }
 
 /* A replica campaigns by its own configuration, which may be older than the newest one. Both need a majority.

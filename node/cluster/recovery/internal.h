@@ -28,8 +28,7 @@ struct majority_recovery {
     struct metadata *view;
     bool view_is_stale;
     uint32_t view_source; /* The node that the next round asks for its metadata, or 0. */
-    /* The sorted ids of the Raft groups that have a member on a lost node, beginning with the metadata log.
-     */
+    /* The sorted ids of all Raft groups, beginning with the metadata log. */
     uint64_t *groups;
     size_t group_count;
     uint64_t *frozen; /* Those of them that the next round freezes. */

@@ -5,8 +5,9 @@
  * nothing, so an interrupted recovery is simply run again. The steps are:
  *
  *   1. If the metadata log lacks a majority, freeze its replicas and let the one with the highest log take
- *      over (choice.h). Its first command retires the lost nodes and skips ids. Otherwise the controller
- *      retires them.
+ *      over (choice.h). Its first command retires the lost nodes and skips ids. That command also makes
+ *      the logs jump that may have lost records (loss_spares_log). Otherwise the controller retires the
+ * nodes.
  *   2. Give each partition without a survivor a replica on a live node.
  *   3. Freeze the replicas of each partition that lacks a majority, and let the highest log take over.
  *

@@ -1,5 +1,5 @@
-/* The result of a recovery from a lost majority (recovery.h): the logs that had lost it, and their survivors.
- * All node ids in it are those of hosts. */
+/* The result of a recovery from a lost majority (recovery.h): the logs that may have lost records, which
+ * are those whose offsets jump, and their survivors. All node ids in it are those of hosts. */
 #ifndef CLUSTER_RECOVERY_REPORT_H
 #define CLUSTER_RECOVERY_REPORT_H
 
@@ -28,6 +28,7 @@ struct recovered_log {
 struct recovery_report {
     struct recovered_log *logs;
     size_t count;
+    int64_t offset_jump; /* The setting unsafe-offset-jump if all survivors have the same; otherwise 0. */
 };
 
 void recovery_report_clear(struct recovery_report *report);

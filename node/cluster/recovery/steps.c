@@ -1,5 +1,6 @@
 /* Derives the next step of a recovery from the survivors' responses. */
 #include "node/cluster/metadata/log/state_machine.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"
@@ -11,17 +12,11 @@ enum { PARTITIONS_PER_ROUND = 1024 };
 
 /* ---- the view ---- */
 
-static void add_if_affected(void *data, const struct topic_meta *topic)
+static void add_groups(void *data, const struct topic_meta *topic)
 {
     struct majority_recovery *r = data;
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        const struct partition_meta *p = &topic->partitions[i];
-        bool has_lost = false;
-        for (unsigned k = 0; k < p->replica_count; k++)
-            has_lost = has_lost || poll_survivor(&r->poll, p->replicas[k]) == NULL;
-        if (has_lost)
-            r->groups[r->group_count++] = p->raft_group_id;
-    }
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        r->groups[r->group_count++] = topic->partitions[i].raft_group_id;
 }
 
 static int compare_ids(const void *left, const void *right)
@@ -44,7 +39,7 @@ int recovery_adopt_view(struct majority_recovery *r, struct metadata *view)
     r->frozen = memory_realloc(r->frozen, size);
     r->groups[0] = METADATA_GROUP_ID;
     r->group_count = 1;
-    metadata_each_stored_topic(view, add_if_affected, r);
+    metadata_each_stored_topic(view, add_groups, r);
     qsort(r->groups, r->group_count, sizeof *r->groups, compare_ids);
     return recovery_explain(r, RECOVERY_CONTINUES, "the survivors are being polled");
 }
@@ -123,6 +118,46 @@ static const struct surviving_replica *choose(const struct majority_recovery *r,
     return chosen;
 }
 
+static void add_replicas(struct majority_recovery *r, struct surviving_replicas *s,
+                         const struct partition_meta *p)
+{
+    for (unsigned i = 0; i < p->replica_count; i++) {
+        const struct survivor *survivor = poll_survivor(&r->poll, p->replicas[i]);
+        if (survivor != NULL)
+            add_replica(r, s, survivor, p->raft_group_id, partition_voters(p));
+    }
+}
+
+/* Spreads the partitions without a survivor over the active nodes. */
+static uint32_t node_for_restart(const struct majority_recovery *r, const struct partition_meta *p)
+{
+    uint32_t node_id = 0;
+    for (unsigned i = 0; i < r->poll.count; i++) {
+        node_id = r->poll.survivors[(p->raft_group_id + i) % r->poll.count].node_id;
+        if (metadata_node(r->view, node_id)->state == NODE_ACTIVE)
+            break;
+    }
+    return node_id;
+}
+
+static void report_partition(struct majority_recovery *r, const struct partition_meta *p,
+                             const struct surviving_replicas *s)
+{
+    uint32_t chosen = s->count == 0 ? node_for_restart(r, p) : choose(r, s)->node_id;
+    bool is_certain = s->count <= 1 || find_stopped(r, s) == NULL;
+    recovery_report_put(r->report, r->view, p->raft_group_id, s, is_certain ? chosen : 0);
+}
+
+/* Only a log's own leader can begin to move it, after it has stored that command of the metadata. Survivors
+ * with intact metadata therefore know of every move away from them. `s` has the metadata's replicas. */
+static bool spares_intact_logs(const struct surviving_replicas *s)
+{
+    for (unsigned i = 0; i < s->count; i++)
+        if (!s->list[i].position.is_intact)
+            return false;
+    return true;
+}
+
 /* `p` is NULL for the metadata log. */
 static void take_over(struct majority_recovery *r, const struct partition_meta *p,
                       const struct surviving_replicas *s, const struct surviving_replica *chosen)
@@ -135,6 +170,7 @@ static void take_over(struct majority_recovery *r, const struct partition_meta *
     takeover.last_index = chosen->position.last_index;
     (void)consensus_leader_of(cluster_options(r->cluster)->consensus, takeover.raft_group_id, &known_term);
     takeover.term = choice_term(s, p != NULL && p->members_term > known_term ? p->members_term : known_term);
+    takeover.spares_intact_logs = p == NULL && spares_intact_logs(s);
     takeover.learners = learners;
     for (unsigned i = 0; i < s->count && (p == NULL || takeover.n_learners + 1 < NODE_SET_MAX); i++)
         if (&s->list[i] != chosen)
@@ -155,15 +191,34 @@ static int check_lost(struct majority_recovery *r)
     return RECOVERY_DONE;
 }
 
+/* Reports the logs whose floors the takeover of the metadata log raises. */
+static void report_raised_floors(struct majority_recovery *r, bool spares_intact)
+{
+    for (size_t i = 1; i < r->group_count; i++) {
+        const struct partition_meta *p;
+        const struct topic_meta *topic = metadata_topic_by_group(r->view, r->groups[i], &p);
+        if (spares_intact && loss_spares_log(r->view, topic, p, (struct lost_hosts){r->lost, r->lost_count}))
+            continue;
+
+        struct surviving_replica list[PARTITION_NODES_MAX];
+        struct surviving_replicas s = {.list = list};
+        add_replicas(r, &s, p);
+        report_partition(r, p, &s);
+    }
+}
+
 static int recover_metadata_log(struct majority_recovery *r, const struct surviving_replicas *s)
 {
     const struct surviving_replica *chosen = choose(r, s);
     if (r->op->only_check) {
         recovery_report_put(r->report, r->view, METADATA_GROUP_ID, s, chosen->node_id);
+        report_raised_floors(r, spares_intact_logs(s));
         return RECOVERY_DONE;
     }
+
     if (freeze(r, METADATA_GROUP_ID, s)) {
         take_over(r, NULL, s, chosen);
+        report_raised_floors(r, spares_intact_logs(s));
         r->view_is_stale = true;
     }
     return recovery_explain(r, RECOVERY_CONTINUES, "the metadata log has no majority yet");
@@ -222,26 +277,6 @@ static void shorten(struct recovery_pass *pass, const struct partition_meta *p, 
     pass->list[pass->command.n_partitions++] = record;
 }
 
-/* Spreads the partitions without a survivor over the active nodes. */
-static uint32_t node_for_restart(const struct majority_recovery *r, const struct partition_meta *p)
-{
-    uint32_t node_id = 0;
-    for (unsigned i = 0; i < r->poll.count; i++) {
-        node_id = r->poll.survivors[(p->raft_group_id + i) % r->poll.count].node_id;
-        if (metadata_node(r->view, node_id)->state == NODE_ACTIVE)
-            break;
-    }
-    return node_id;
-}
-
-static void check_partition(struct majority_recovery *r, const struct partition_meta *p,
-                            const struct surviving_replicas *s)
-{
-    uint32_t chosen = s->count == 0 ? node_for_restart(r, p) : choose(r, s)->node_id;
-    bool is_certain = s->count <= 1 || find_stopped(r, s) == NULL;
-    recovery_report_put(r->report, r->view, p->raft_group_id, s, is_certain ? chosen : 0);
-}
-
 static void recover_partition(struct majority_recovery *r, struct recovery_pass *pass,
                               const struct partition_meta *p, const struct surviving_replicas *s)
 {
@@ -276,15 +311,11 @@ static int step_partition(struct majority_recovery *r, struct recovery_pass *pas
     const struct topic_meta *topic = metadata_topic_by_group(r->view, raft_group_id, &p);
     struct surviving_replica list[PARTITION_NODES_MAX];
     struct surviving_replicas s = {.list = list};
-    for (unsigned i = 0; i < p->replica_count; i++) {
-        const struct survivor *survivor = poll_survivor(&r->poll, p->replicas[i]);
-        if (survivor != NULL)
-            add_replica(r, &s, survivor, raft_group_id, partition_voters(p));
-    }
-    if (choice_has_majority(&s))
+    add_replicas(r, &s, p);
+    if (s.count == p->replica_count || choice_has_majority(&s))
         return RECOVERY_DONE;
     if (r->op->only_check) {
-        check_partition(r, p, &s);
+        report_partition(r, p, &s);
         return RECOVERY_DONE;
     }
     /* The replica may have been moved or deleted since the view was fetched. */
@@ -308,8 +339,20 @@ static int step_partitions(struct majority_recovery *r)
     return rc;
 }
 
+static int64_t common_offset_jump(const struct poll *poll)
+{
+    int64_t jump = 0;
+    for (unsigned i = 0; i < poll->count; i++) {
+        if (i > 0 && poll->survivors[i].response->offset_jump != jump)
+            return 0;
+        jump = poll->survivors[i].response->offset_jump;
+    }
+    return jump;
+}
+
 int recovery_step(struct majority_recovery *r)
 {
+    r->report->offset_jump = common_offset_jump(&r->poll);
     r->frozen_count = 0;
     r->view_source = 0;
     int rc = step_metadata_log(r);

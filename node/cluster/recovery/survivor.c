@@ -39,7 +39,8 @@ static bool learners_are_valid(const struct cluster *c, const Flotilla__Recovery
 
 /* The command precedes the new configuration in the log. No controller can therefore serve a request, or
  * accept a lost node, without having applied it. */
-static struct slice first_command(const struct cluster *c, const Flotilla__Recovery__PeerRequest *request)
+static struct slice first_command(const struct cluster *c, const Flotilla__Recovery__PeerRequest *request,
+                                  const Flotilla__Recovery__Takeover *t)
 {
     Flotilla__Recover body = FLOTILLA__RECOVER__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
@@ -47,6 +48,7 @@ static struct slice first_command(const struct cluster *c, const Flotilla__Recov
     body.n_lost = request->n_lost;
     Flotilla__Loss loss = loss_describe(c, 0, 0);
     body.loss = &loss;
+    body.spares_intact_logs = t->spares_intact_logs;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = &body;
     return metadata_log_command_batch(cluster_env(c), METADATA_ENTRY(&command));
@@ -64,7 +66,7 @@ static void take_over(struct cluster *c, const Flotilla__Recovery__PeerRequest *
         position.last_index != t->last_index || !learners_are_valid(c, t))
         return;
     if (t->raft_group_id == METADATA_GROUP_ID) {
-        struct slice batch = first_command(c, request);
+        struct slice batch = first_command(c, request, t);
         takeover.batch = &batch;
         (void)raft_group_take_over(group, &takeover);
         known_loss_report_recovery(c, request->n_lost > 0 ? request->lost[0] : 0);
@@ -115,6 +117,7 @@ static void pack_response(const struct cluster *c, const Flotilla__Recovery__Pee
     Flotilla__Recovery__PeerResponse response = FLOTILLA__RECOVERY__PEER_RESPONSE__INIT;
     Flotilla__Recovery__Replica *replicas = memory_alloc((request->n_describe + 1) * sizeof *replicas);
     uint32_t reachable[CLUSTER_HOSTS_MAX];
+    response.offset_jump = loss_offset_jump(c);
     response.reachable = reachable;
     for (size_t i = 0; i < request->n_lost; i++)
         if (reaches_host(c, request->lost[i]))

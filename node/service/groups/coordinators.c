@@ -1,8 +1,9 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
-#include "node/cluster/served_time.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/role/role.h"
+#include "node/cluster/served_time.h"
 #include "node/config/memory_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/data/partition_query.h"
@@ -160,18 +161,29 @@ static void on_located(struct partition_query *query, int status)
     free(l);
 }
 
+/* Returns the offset from which the partition's records are younger than the last loss, or INT64_MAX if any
+ * record may be older. */
+static int64_t first_new_offset(const struct metadata *m, const struct topic_partition *p)
+{
+    const struct topic_meta *topic = metadata_public_topic_by_id(m, p->topic_id);
+    /* A promotion without a loss raises only the second id, and skips nothing. */
+    if (metadata_recovered_producer_id(m) < metadata_restored_producer_id(m) || topic == NULL ||
+        p->partition >= topic->partition_count)
+        return INT64_MAX;
+
+    /* A log that the loss has spared is below the floor of new logs. */
+    const int64_t floor = loss_floor_of_log(topic, &topic->partitions[p->partition]).offset;
+    return floor > 0 && floor >= loss_floor_of_new_log(m, 0) ? floor : INT64_MAX;
+}
+
 static bool find_empty_start(void *data, const struct topic_partition *p, empty_start_cb cb, void *cb_data)
 {
     struct service *s = ((struct coordinators *)data)->service;
     if (s->partition_queries == NULL)
         return false;
-    const struct metadata *m = cluster_metadata(s->cluster);
-    const struct topic_meta *topic = metadata_public_topic_by_id(m, p->topic_id);
-    /* A promotion without a loss raises only the second id. It skips nothing, so any record may be old. */
-    bool has_skipped = metadata_recovered_producer_id(m) >= metadata_restored_producer_id(m);
+
     struct start_lookup *l = memory_zalloc(sizeof(*l));
-    l->first_new_offset =
-        has_skipped && topic != NULL && topic->offset_floor > 0 ? topic->offset_floor : INT64_MAX;
+    l->first_new_offset = first_new_offset(cluster_metadata(s->cluster), p);
     l->cb = cb;
     l->query.data = cb_data;
     l->query.topic_id = p->topic_id;

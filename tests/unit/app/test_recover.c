@@ -420,6 +420,69 @@ static void test_partitions_recover_while_metadata_log_has_majority(void **state
     assert_int_equal(count_records(index, 0, "a"), RECORDS);
 }
 
+/* Writes to every partition of "t", and checks that exactly those in the report have jumped. Returns their
+ * number. */
+static unsigned count_announced_jumps(uint32_t partitions, const char *lost)
+{
+    bool is_listed[16];
+    unsigned count = 0;
+    check(1, lost);
+    for (uint32_t i = 0; i < partitions; i++)
+        is_listed[i] = reported("t", i) != NULL;
+
+    recover(1, lost);
+    for (uint32_t i = 0; i < partitions; i++) {
+        assert_int_equal(reported("t", i) != NULL, is_listed[i]);
+        assert_int_equal(write_records(i, "b") > RECORDS, is_listed[i]);
+        count += is_listed[i];
+    }
+    return count;
+}
+
+static void test_only_replica_on_survivor_keeps_its_offsets(void **state)
+{
+    for (int restarts = 0; restarts < 2; restarts++) {
+        if (restarts)
+            tear_down(state);
+        open_cluster(16, 3, 3, 1);
+        write_records(find_partition(true, false), "a");
+        lose_2_and_3();
+        if (restarts)
+            crash_and_restart(1);
+        assert_int_equal(count_announced_jumps(3, "23"), 2);
+    }
+
+    /* The lost metadata may have added a partition. */
+    struct client c;
+    local_nodes_connect(cluster, 0, &c);
+    assert_int_equal(client_run(&c, NULL, "alterTopic", "{'topic': 't', 'partitions': 4}"), 0);
+    client_close(&c);
+    assert_true(write_records(3, "c") > UINT32_MAX);
+}
+
+static void test_log_with_surviving_majority_keeps_its_offsets(void **state)
+{
+    (void)state;
+    open_cluster(17, 5, 10, 3);
+    const uint32_t intact = find_partition(true, true);
+    write_records(intact, "a");
+    lose_3_to_5();
+    assert_in_range(count_announced_jumps(10, "345"), 1, 9);
+    assert_null(reported("t", intact));
+}
+
+/* The missing end of its metadata may have moved the partition away. */
+static void test_only_replica_jumps_if_survivor_has_corrupt_metadata(void **state)
+{
+    (void)state;
+    open_cluster(18, 3, 3, 1);
+    lose_2_and_3();
+    journal_put_corrupt(node(1)->options.journal, METADATA_GROUP_ID, true);
+    run_for(1000);
+    crash_and_restart(1);
+    assert_int_equal(count_announced_jumps(3, "23"), 3);
+}
+
 static void test_partitions_of_removed_node_recover(void **state)
 {
     (void)state;
@@ -566,6 +629,9 @@ int main(void)
         TEST(test_recovery_interrupted_by_crash_can_be_repeated),
         TEST(test_partition_without_survivor_restarts_empty_despite_deleted_records),
         TEST(test_partitions_recover_while_metadata_log_has_majority),
+        TEST(test_only_replica_on_survivor_keeps_its_offsets),
+        TEST(test_log_with_surviving_majority_keeps_its_offsets),
+        TEST(test_only_replica_jumps_if_survivor_has_corrupt_metadata),
         TEST(test_partitions_of_removed_node_recover),
         TEST(test_corrupt_survivor_continues_with_its_remaining_records),
         TEST(test_wiped_survivor_is_refilled_by_intact_one),

@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/topic_subjects.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <string.h>
@@ -120,7 +121,9 @@ int command_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *mes
         return rc;
     }
     if (command->n_add_partitions > 0) {
+        const uint32_t first_added = topic->meta.partition_count;
         tables_add_partitions(m, topic, command->add_partitions, command->n_add_partitions);
+        loss_raise_added_logs(m, &topic->meta, first_added);
         m->next_group_id = next;
         for (size_t i = 0; i < topic->queues.count; i++) {
             tables_note_queue_change(m->queues, topic->queues.items[i]);

@@ -8,6 +8,7 @@
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/kafka/migration.h"
+#include "proto/node_id.h"
 #include "proto/queue/message.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -120,9 +121,9 @@ static int64_t raise_floor(int64_t own, int64_t floor, const Flotilla__Loss *los
 }
 
 static void raise_floor_of_log(struct metadata *m, struct topic_entry *topic, struct partition_meta *p,
-                               const Flotilla__Loss *loss)
+                               int64_t floor, const Flotilla__Loss *loss)
 {
-    p->offset_floor = raise_floor(loss_floor_of_log(&topic->meta, p).offset, next_floor(m, loss), loss);
+    p->offset_floor = raise_floor(loss_floor_of_log(&topic->meta, p).offset, floor, loss);
     p->offset_jump = loss->offset_jump;
     tables_note_change(m, topic);
 }
@@ -136,7 +137,7 @@ static void restart_coordinators(struct metadata *m, const Flotilla__Loss *loss)
 
     for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next)
         for (uint32_t i = 0; topic->meta.internal && i < topic->meta.partition_count; i++)
-            raise_floor_of_log(m, topic, &topic->meta.partitions[i], loss);
+            raise_floor_of_log(m, topic, &topic->meta.partitions[i], next_floor(m, loss), loss);
 }
 
 void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss)
@@ -148,13 +149,40 @@ void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss)
         if (p != NULL && topic->meta.internal)
             has_coordinator = true;
         else if (p != NULL)
-            raise_floor_of_log(m, topic, p, loss);
+            raise_floor_of_log(m, topic, p, next_floor(m, loss), loss);
     }
     if (has_coordinator)
         restart_coordinators(m, loss);
 }
 
-void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
+static bool is_lost(const struct metadata *m, uint32_t node_id, struct lost_hosts lost)
+{
+    for (size_t i = 0; i < lost.count; i++)
+        if (lost.ids[i] == host_of_node(node_id))
+            return true;
+    return metadata_node(m, node_id) == NULL;
+}
+
+bool loss_spares_log(const struct metadata *m, const struct topic_meta *topic,
+                     const struct partition_meta *partition, struct lost_hosts lost)
+{
+    if (topic->internal)
+        return false;
+
+    const struct node_set voters = partition_voters(partition);
+    struct node_set surviving = voters;
+    for (unsigned i = 0; i < partition->replica_count; i++) {
+        if (!is_lost(m, partition->replicas[i], lost))
+            continue;
+        if (partition->move != NULL)
+            return false; /* The move may have changed the voters since its last report. */
+        node_set_remove(&surviving, partition->replicas[i]);
+    }
+    return node_set_is_majority(&surviving, &voters);
+}
+
+/* Sets the floor of later logs, and moves all other counters with it. */
+static void advance_counters(struct metadata *m, const Flotilla__Loss *loss)
 {
     const struct floor_change floor = {m->recovery.offset_floor, next_floor(m, loss)};
     m->recovery.offset_floor = floor.to;
@@ -171,13 +199,37 @@ void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
     m->schemas->last_id = (int32_t)schema_id;
     m->version = (uint64_t)advance((int64_t)m->version, floor, 1, DISTANCE_MIN);
     m->access->sessions.floor = m->version; /* The lost history may have logged out any session. */
+}
 
+void loss_apply(struct metadata *m, const Flotilla__Loss *loss)
+{
+    advance_counters(m, loss);
     for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next) {
         int64_t own = topic->meta.offset_floor;
         for (uint32_t i = 0; i < topic->meta.partition_count; i++)
             own = max_i64(own, topic->meta.partitions[i].offset_floor);
-        topic->meta.offset_floor = raise_floor(own, floor.to, loss);
+        topic->meta.offset_floor = raise_floor(own, m->recovery.offset_floor, loss);
         topic->meta.offset_jump = loss->offset_jump;
         tables_note_change(m, topic);
+    }
+}
+
+void loss_apply_sparing(struct metadata *m, const Flotilla__Loss *loss, struct lost_hosts lost)
+{
+    advance_counters(m, loss);
+    for (struct topic_entry *topic = m->topics_by_id; topic != NULL; topic = topic->by_id.next)
+        for (uint32_t i = 0; i < topic->meta.partition_count; i++)
+            if (!loss_spares_log(m, &topic->meta, &topic->meta.partitions[i], lost))
+                raise_floor_of_log(m, topic, &topic->meta.partitions[i], m->recovery.offset_floor, loss);
+}
+
+void loss_raise_added_logs(const struct metadata *m, struct topic_meta *topic, uint32_t first)
+{
+    if (topic->offset_floor >= m->recovery.offset_floor)
+        return;
+
+    for (uint32_t i = first; i < topic->partition_count; i++) {
+        topic->partitions[i].offset_floor = m->recovery.offset_floor;
+        topic->partitions[i].offset_jump = m->recovery.offset_jump;
     }
 }

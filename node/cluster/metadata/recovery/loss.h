@@ -18,7 +18,13 @@ struct log_floor {
     bool allows_small_jump; /* False for the logs of queues and coordinators, which rely on unique offsets. */
 };
 
-/* Returns true if the last loss in all logs came after another history had this time and highest offset. */
+/* The hosts that an operator has named as lost. Retired ones are lost without being named. */
+struct lost_hosts {
+    const uint32_t *ids;
+    size_t count;
+};
+
+/* Returns true if the last loss of metadata came after another history had this time and highest offset. */
 bool loss_covers(const struct metadata *m, int64_t time_ms, int64_t end_offset);
 /* Logs a warning if the time of a loss that `m` is about to apply is evidently wrong. */
 void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, struct logger *logger);
@@ -26,9 +32,18 @@ void loss_check_clock(const struct metadata *m, const Flotilla__Loss *loss, stru
 /* Raises the offset floor of all existing and later logs, skips ids, and ends the transactions, group
  * memberships, receipts and sessions of the lost history. */
 void loss_apply(struct metadata *m, const Flotilla__Loss *loss);
+/* Does the same, except that the logs for which loss_spares_log is true keep their floors. */
+void loss_apply_sparing(struct metadata *m, const Flotilla__Loss *loss, struct lost_hosts lost);
+/* Returns true if a majority of the log's voters survives. No other node can then have committed a record or
+ * a move that the survivors lack, whatever the metadata has lost. If `m` has outdated voters, the log's own
+ * takeover makes it jump. A coordinator's log is never spared, because it acts on the loss in a new term. */
+bool loss_spares_log(const struct metadata *m, const struct topic_meta *topic,
+                     const struct partition_meta *partition, struct lost_hosts lost);
 /* Raises only the floors of the logs that the loss lists. It ignores those that are deleted. A coordinator's
  * log stands for those of all coordinators, and ends the transactions, group memberships and receipts. */
 void loss_apply_to_logs(struct metadata *m, const Flotilla__Loss *loss);
+/* Gives the partitions from index `first` on the floor of new logs, which the lost metadata may have had. */
+void loss_raise_added_logs(const struct metadata *m, struct topic_meta *topic, uint32_t first);
 struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition);
 
 /* Returns an offset above `end_offset`, and above all that the lost continuations of a log with that end have

@@ -17,7 +17,8 @@ static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
     r->skipped_group_ids[r->count++] = first_group_id;
 }
 
-static int record_loss(struct metadata *m, const Flotilla__Loss *loss)
+/* If `lost` is not NULL, the logs that survive the loss of these hosts keep their offsets. */
+static int record_loss(struct metadata *m, const Flotilla__Loss *loss, const struct lost_hosts *lost)
 {
     if ((uint64_t)loss->time_ms > LOSS_NUMBER_MAX || (uint64_t)loss->end_offset > LOSS_NUMBER_MAX ||
         (uint64_t)loss->offset_jump > LOSS_NUMBER_MAX)
@@ -30,13 +31,16 @@ static int record_loss(struct metadata *m, const Flotilla__Loss *loss)
         return ERR_TOO_LARGE;
     note_skipped(&m->recovery, m->next_group_id);
     m->next_group_id += SKIPPED_GROUP_IDS;
-    loss_apply(m, loss);
+    if (lost != NULL)
+        loss_apply_sparing(m, loss, *lost);
+    else
+        loss_apply(m, loss);
     return 0;
 }
 
 int command_record_loss(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
-    return record_loss(m, message->record_loss);
+    return record_loss(m, message->record_loss, NULL);
 }
 
 /* The target keeps its size, and so the replication factor. */
@@ -84,9 +88,13 @@ static void shorten(struct metadata *m, const Flotilla__ShortenedPartition *reco
 int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__Recover *command = message->recover;
-    int rc = command->loss != NULL ? record_loss(m, command->loss) : 0;
-    if (rc != 0)
-        return rc;
+    const struct lost_hosts lost = {command->lost, command->n_lost};
+    if (command->loss != NULL) {
+        int rc = record_loss(m, command->loss, command->spares_intact_logs ? &lost : NULL);
+        if (rc != 0)
+            return rc;
+    }
+
     for (size_t i = 0; i < command->n_lost; i++)
         if (tables_node(m, command->lost[i]) != NULL)
             tables_retire_node(m, command->lost[i]);

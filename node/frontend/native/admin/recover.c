@@ -46,6 +46,7 @@ static void on_recovered(struct admin_req *req, int error)
     Flotilla__Status status = status_make(error, req->error->message);
     Flotilla__Recovery__Response response = FLOTILLA__RECOVERY__RESPONSE__INIT;
     response.status = &status;
+    response.offset_jump = report.offset_jump;
     response.n_logs = error == 0 ? report.count : 0;
     response.logs = memory_alloc((response.n_logs + 1) * sizeof(*response.logs));
     for (size_t i = 0; i < response.n_logs; i++)

@@ -4,6 +4,7 @@
 #include "node/archive/backup/coordinator.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/cluster/recovery/recovery.h"
@@ -84,7 +85,7 @@ static struct counters read_counters(struct local_nodes *c)
     const struct topic_meta *t = metadata_topic(m, "t");
     return (struct counters){{
         {"offset", partition_high_watermark(leader_of(c, t))},
-        {"floor for an unflagged leader", t->offset_floor},
+        {"floor for an unflagged leader", loss_floor_of_log(t, &t->partitions[0]).offset},
         {"offset of a new topic", partition_high_watermark(leader_of(c, metadata_topic(m, "new")))},
         {"offset after a cutover", partition_high_watermark(leader_of(c, metadata_topic(m, "migrated")))},
         {"sequence number", partition_high_watermark(leader_of(c, metadata_topic_by_id(m, queue->topic_id)))},
