@@ -42,13 +42,26 @@ static void raise_term(struct raft_group *g, uint32_t from, uint64_t peer_term)
 
 /* ---- checks on the leader ---- */
 
+bool admission_drops_second_leader(struct raft_group *g, const struct message *message)
+{
+    if (!raft_group_leads(g) || message->term != libraft_term(g->libraft) ||
+        (message->type != MESSAGE_APPEND_ENTRIES && message->type != MESSAGE_INSTALL_SNAPSHOT))
+        return false;
+
+    struct raft_peers *peers = &g->consensus->peers;
+    peers->counts.messages_dropped++;
+    LOG_LIMITED(&peers->log_limit, env_now_ms(raft_group_env(g)), "second leader", peers->options.logger,
+                LOG_ERROR,
+                "another node leads in the same term, so nodes have lost their state; see "
+                "docs/how-to/lost-majority.md",
+                "peer=%u group=%s", message->peer, g->name);
+    return true;
+}
+
 const char *admission_check_as_leader(struct raft_group *g, const struct message *message)
 {
     if (!raft_group_leads(g) || message->term != libraft_term(g->libraft))
         return NULL;
-    /* libraft would overwrite its leader state with follower state, because the two share a union. */
-    if (message->type == MESSAGE_APPEND_ENTRIES || message->type == MESSAGE_INSTALL_SNAPSHOT)
-        return "second leader in this node's term";
     /* libraft would count this as an acknowledgement of the entire log. Real followers send such responses
      * only if guard G1 (acknowledgement cap) is disabled. */
     if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && message->append_entries_result.rejected == 0 &&

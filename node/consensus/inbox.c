@@ -91,7 +91,7 @@ static void deliver(struct raft_group *g, struct message *message)
         raft_peers_reject(&g->consensus->peers, message->peer, g->name, reason);
         return;
     }
-    if (contradiction_rejects(g, message))
+    if (admission_drops_second_leader(g, message) || contradiction_rejects(g, message))
         return;
     guard_window(lr, message);
     guard_log_start(lr, message);

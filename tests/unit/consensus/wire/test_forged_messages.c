@@ -230,10 +230,11 @@ static void test_entry_with_out_of_range_field_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_leader_rejects_append_entries_from_its_own_term(void **state)
+/* Nodes that were rolled back can elect such a leader, so its messages do not count as corrupt. */
+static void test_leader_drops_append_entries_from_its_own_term(void **state)
 {
     (void)state;
-    assert_true(REJECTS(leader, APPEND));
+    assert_false(REJECTS(leader, APPEND));
     assert_true(raft_group_is_ready_leader(group_of(leader)));
     assert_elects_and_commits();
 }
@@ -310,7 +311,8 @@ static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
     assert_true(rejects_install(follower, (struct install){100, term, 101, 3, 50}));
     assert_true(rejects_install(follower, (struct install){100, term, 1, 0, 50}));
     assert_true(rejects_install(follower, (struct install){100, term, 1, 3, INT64_MAX}));
-    assert_true(rejects_install(leader, (struct install){100, term, 1, 3, 50}));
+    assert_false(rejects_install(leader, (struct install){100, term, 1, 3, 50}));
+    assert_true(raft_group_is_ready_leader(group_of(leader)));
     /* This snapshot is in range, but the leader does not have it. The catch-up fails, and the follower
      * continues. */
     assert_false(rejects_install(follower, (struct install){100, term, 1, 3, 50}));
@@ -408,7 +410,7 @@ int main(void)
         TEST(test_replica_many_terms_ahead_rejoins),
         TEST(test_append_with_out_of_range_field_is_rejected),
         TEST(test_entry_with_out_of_range_field_is_rejected),
-        TEST(test_leader_rejects_append_entries_from_its_own_term),
+        TEST(test_leader_drops_append_entries_from_its_own_term),
         TEST(test_false_commit_index_is_replaced_by_next_heartbeat),
         TEST(test_append_result_with_out_of_range_field_is_rejected),
         TEST(test_election_message_with_out_of_range_field_is_rejected),
