@@ -80,6 +80,11 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, 
     return leaders_get(&c->peers, raft_group_id, term);
 }
 
+bool consensus_has_forked_since_start(const struct consensus *c)
+{
+    return c->has_forked_since_start;
+}
+
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id)
 {
     uint32_t leader = consensus_leader_of(c, raft_group_id, NULL);

@@ -110,6 +110,9 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, 
  * replica of the group.
  */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
+/* Returns true if a leader has contradicted a replica that had committed entries in this process. The node
+ * may then have made that history itself, on an older copy of its disk. */
+bool consensus_has_forked_since_start(const struct consensus *c);
 /* Returns the longest time for which a healthy peer sends nothing to this node. */
 uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id);
 /* Returns for how long other nodes have reported a peer as silent that this node does not watch, or 0. */

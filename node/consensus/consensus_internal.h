@@ -36,9 +36,10 @@ struct consensus {
     uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft_quorum.c). */
     uint32_t disk_latency_us; /* This field and the next are set by consensus_set_disk_latency. */
     bool disk_is_slow;
-    uint64_t loading_groups; /* As in struct rpc_node_status. */
-    int loading_counts[64];  /* The replicas behind each of its bits. */
-    struct list waiting;     /* Raft groups that wait for the journal to become durable. */
+    bool has_forked_since_start; /* A contradicted replica had committed entries in this process. */
+    uint64_t loading_groups;     /* As in struct rpc_node_status. */
+    int loading_counts[64];      /* The replicas behind each of its bits. */
+    struct list waiting;         /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
     struct elections elections;

@@ -5,6 +5,13 @@
 
 /* ---- the commit index, across restarts ---- */
 
+static uint64_t known_commit(const struct raft_group *g)
+{
+    return g->contradiction.saved_commit > libraft_commit_index(g->libraft)
+               ? g->contradiction.saved_commit
+               : libraft_commit_index(g->libraft);
+}
+
 void contradiction_load_commit(struct raft_group *g)
 {
     struct journal_group state;
@@ -12,6 +19,7 @@ void contradiction_load_commit(struct raft_group *g)
     bool is_in_log =
         state.commit_index != 0 && libraft_term_at(g->libraft, state.commit_index) == state.commit_term;
     g->contradiction.saved_commit = is_in_log ? state.commit_index : 0;
+    g->contradiction.loaded_commit = known_commit(g);
 }
 
 void contradiction_save_commit(struct raft_group *g)
@@ -39,13 +47,6 @@ void contradiction_advance(struct raft_group *g)
         (g->detects_wiped_disk ||
          env_now_ms(raft_group_env(g)) - g->contradiction.saved_commit_ms >= SAVE_INTERVAL_MS))
         contradiction_save_commit(g);
-}
-
-static uint64_t known_commit(const struct raft_group *g)
-{
-    return g->contradiction.saved_commit > libraft_commit_index(g->libraft)
-               ? g->contradiction.saved_commit
-               : libraft_commit_index(g->libraft);
 }
 
 /* ---- comparing ---- */
@@ -110,6 +111,7 @@ static void note_contradiction(struct raft_group *g, uint64_t leader, uint64_t i
     if (!streak_is_confirmed(g, &g->contradiction.streak))
         return;
 
+    g->consensus->has_forked_since_start |= known_commit(g) > g->contradiction.loaded_commit;
     g->survey.mark = JOURNAL_MARK_CONTRADICTED;
     journal_put_mark(g->consensus->options.journal, g->id, g->survey.mark);
     raft_group_fail(g, RAFT_GROUP_CONTRADICTED,

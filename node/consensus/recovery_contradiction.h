@@ -14,7 +14,8 @@
 struct contradiction {
     uint64_t saved_commit; /* The commit index in the journal, or 0 if this log lacks that entry. */
     uint64_t saved_commit_ms;
-    struct streak streak; /* Counts consecutive messages that conflict with committed entries. */
+    uint64_t loaded_commit; /* The commit index that was known when the log was loaded. */
+    struct streak streak;   /* Counts consecutive messages that conflict with committed entries. */
 };
 
 /* Reads the commit index of the previous run. Call it when libraft has loaded the log. */

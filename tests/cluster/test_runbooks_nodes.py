@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """test_runbooks_nodes.py BUILD_DIR [TEST...]: mistakes with nodes, their disks and their network; see runbook.py."""
 import ctypes
+import json
 import os
 import pathlib
 import re
@@ -43,6 +44,12 @@ def recover(r, advice):
     assert "nothing was changed" in shown and "repeat this with --accept-data-loss" in shown, shown
     r.follow(advice, "flotilla cluster recover", "--accept-data-loss")
     return shown
+
+
+def append(r, topic, value):
+    """Returns the offset of the new record."""
+    r.tool("produce", topic, value)
+    return json.loads(r.tool("consume", topic, "--from", "beginning", "--exit-at-end", "--json").splitlines()[-1])["offset"]
 
 
 def test_node_is_killed():
@@ -89,10 +96,14 @@ def test_machine_with_the_only_replica_is_deleted():
 def test_two_machines_are_deleted():
     with rehearsal() as r:
         r.clients.stop()  # Node 1 then gets every message, so the recovery must keep them all.
+        r.tool("topic", "create", "scratch", "--assignment", "1")
+        r.restart(1, FLOTILLA_UNSAFE_OFFSET_JUMP="1000")
         r.wait_until_healthy()
         r.local("kill", "3")
         r.local("kill", "2")
-        recover(r, r.expect("no_majority", "gone for good"))
+        shown = recover(r, r.expect("no_majority", "gone for good"))
+        assert "jump by 1000" in shown and "15 digits" not in shown and "scratch/0" not in shown, shown
+        assert append(r, "scratch", "intact") == 0
         r.clients.start()
         r.expect("replica_missing", "add a node")
         r.local("add")
@@ -240,6 +251,49 @@ def test_two_machines_return_to_snapshots():
         r.restart(3, check=False, FLOTILLAD=wrapper(r, f'set -- "$@" {option}'))
         for node in data:
             r.restart(node, check=False)
+
+
+def test_machine_with_the_only_replica_returns_to_a_snapshot():
+    """Only the fork of another topic shows that nodes 2 and 3 have gone back. The operator keeps their history."""
+    with rehearsal() as r:
+        data = {node: f"{r.directory}/node-{node}/data" for node in (2, 3)}
+        r.clients.stop()
+        r.tool("topic", "create", "scratch", "--assignment", "3")
+        r.tool("topic", "create", "shared", "--assignment", "2,3,1")
+        r.tool("produce", "scratch", "kept")
+        r.wait_until_healthy()
+        r.local("stop")
+        for node in data:
+            shutil.copytree(data[node], f"{r.scratch}/snapshot-{node}")
+        r.local("start")
+        for topic in "scratch", "shared":
+            r.tool("produce", topic, "only in the original")
+        r.wait_until_healthy()
+        r.local("stop")
+
+        for node in data:
+            os.rename(data[node], f"{r.scratch}/original-{node}")
+            os.rename(f"{r.scratch}/snapshot-{node}", data[node])
+        for _ in range(3):  # Each round raises their terms, so that node 1 wins no election.
+            r.local("stop")
+            for node in data:
+                r.restart(node, check=False)
+            r.tool("produce", "shared", "other history")
+        r.restart(1, check=False)
+        r.expect("replica_contradicted", "Keep this node's files")
+        r.expect("data_loss", "flotilla cluster losses")
+
+        losses = f"flotilla cluster losses --bootstrap 127.0.0.1:{r.ports(2)['client_port']}"
+        (loss,) = re.findall(r"^ *(\d+) .*scratch/0 may have lost", r.shell(losses, check=False), re.M)
+        dump = command_in(r.shell(f"{losses} {loss}", check=False), "flotilla log dump")
+        assert "only in the original" in r.shell(f"cd {r.scratch}/original-3 && {dump}")
+
+        r.local("kill", "1")
+        r.tool("cluster", "accept-loss", "--all", "--yes")
+        os.rename(f"{r.directory}/node-1/data", f"{r.scratch}/original-1")
+        r.restart(1, check=False)
+        r.wait_until_healthy()
+        assert append(r, "scratch", "new") > 2**32
 
 
 run_cases(globals())

@@ -105,7 +105,10 @@ static bool is_valid(const Flotilla__KnownLoss *loss)
     for (size_t i = 0; i < loss->n_transactions; i++)
         if (loss->transactions[i]->outcome >= LOSS_OUTCOMES)
             return false;
-    return loss->kind > 0 && loss->kind < LOSS_KINDS && loss->state < LOSS_STATES;
+
+    struct node_set suspects;
+    return loss->kind > 0 && loss->kind < LOSS_KINDS && loss->state < LOSS_STATES &&
+           node_set_parse(&suspects, loss->suspects, loss->n_suspects);
 }
 
 void losses_drop_deleted(struct metadata *m)
@@ -262,12 +265,6 @@ void losses_add(struct metadata *m, const Flotilla__KnownLoss *report)
         append(t, &next);
         t->last_id = next.id;
     }
-}
-
-int command_report_loss(struct metadata *m, const Flotilla__MetadataCommand *command)
-{
-    losses_add(m, command->report_loss);
-    return 0;
 }
 
 /* ---- accepting and ending ---- */

@@ -41,6 +41,9 @@ enum loss_kind {
     /* Two copies of a node's data directory have run at once, and the rejected one may be the original. It
      * concerns the whole cluster. The low 32 bits of `occurrence` are the node id. */
     LOSS_REJECTED_COPY = 12,
+    /* A fork casts doubt on all voters of the partition. `occurrence` is the id of that loss, and `node_id`
+     * the first voter. */
+    LOSS_OLDER_COPY = 13,
     LOSS_KINDS
 };
 enum loss_state { LOSS_OPEN = 0, LOSS_ACCEPTED = 1, LOSS_DONE = 2, LOSS_STATES };

@@ -224,7 +224,7 @@ command_apply_fn command_remove_core;
 
 /* loss_table.c */
 command_check_fn command_check_report_loss, command_check_accept_loss;
-command_apply_fn command_report_loss, command_accept_loss, command_end_loss;
+command_apply_fn command_accept_loss, command_end_loss;
 
 /* membership_tables.c */
 command_apply_fn command_add_node, command_readmit_node, command_set_node_state, command_retire_nodes,

@@ -105,6 +105,13 @@ const char *known_loss_summary(const struct metadata *m, const Flotilla__KnownLo
                  host_of_node(loss->node_id));
         return text;
     }
+    if (loss->kind == LOSS_OLDER_COPY) {
+        snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
+                 " may have lost its latest records: the fork in loss %" PRIu64 " suggests that node %" PRIu32
+                 " runs on an older copy of its disk, and no other replica can confirm its log",
+                 loss->occurrence, host_of_node(loss->node_id));
+        return text;
+    }
     if (loss->kind == LOSS_REMOVED_REPLICA) {
         snprintf(text + used, LOSS_SUMMARY_SIZE - (size_t)used,
                  " has lost all its records: its last replica is in the data directory of the removed node "
@@ -269,37 +276,6 @@ void known_losses_close(struct cluster *c)
         definition_free(p->reports[--p->count]);
     free(p->reports);
     p->reports = NULL;
-}
-
-Flotilla__KnownLoss known_loss_of_partition(enum loss_kind kind, const struct topic_meta *topic,
-                                            const struct partition_meta *partition)
-{
-    Flotilla__KnownLoss loss = FLOTILLA__KNOWN_LOSS__INIT;
-    loss.kind = kind;
-    loss.raft_group_id = partition->raft_group_id;
-    loss.first_offset = partition->start_offset;
-    loss.end_offset = -1;
-    loss.is_final = true;
-    loss.effects = strcmp(topic->name, OFFSETS_TOPIC) == 0        ? LOSS_DROPS_OFFSETS
-                   : strcmp(topic->name, TRANSACTIONS_TOPIC) == 0 ? LOSS_DROPS_TRANSACTIONS
-                                                                  : LOSS_REPEATS_DUPLICATE;
-    return loss;
-}
-
-static void add_queue_effects(void *data, const struct queue_meta *q)
-{
-    (void)q;
-    ((Flotilla__KnownLoss *)data)->effects |= LOSS_REPEATS_JOB | LOSS_REPEATS_MOVE;
-}
-
-Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
-                                       const struct topic_meta *topic, const struct partition_meta *partition)
-{
-    Flotilla__KnownLoss loss = known_loss_of_partition(kind, topic, partition);
-    if (topic_config_compacts(&topic->config) && !topic->internal)
-        loss.effects |= LOSS_REVIVES_KEY;
-    metadata_each_queue_of_topic(m, topic->id, add_queue_effects, &loss);
-    return loss;
 }
 
 void known_loss_report_cut(struct cluster *c, uint64_t raft_group_id)

@@ -2,19 +2,10 @@
 #ifndef CLUSTER_RECOVERY_KNOWN_LOSSES_H
 #define CLUSTER_RECOVERY_KNOWN_LOSSES_H
 
-#include "node/cluster/metadata/loss_table.h"
+#include "node/cluster/metadata/recovery/loss_of_log.h"
 
 struct cluster;
-struct partition_meta;
-struct topic_meta;
 
-/* Returns the report of a loss in one partition, which needs no further step once it is accepted. */
-Flotilla__KnownLoss known_loss_of_partition(enum loss_kind kind, const struct topic_meta *topic,
-                                            const struct partition_meta *partition);
-/* Returns the report of a log that has continued without its end. */
-Flotilla__KnownLoss known_loss_of_tail(const struct metadata *m, enum loss_kind kind,
-                                       const struct topic_meta *topic,
-                                       const struct partition_meta *partition);
 /* Returns true for a LOSS_ROLLBACK of one partition, whose archived copy ends at `end_offset`. */
 bool known_loss_is_rollback_of_log(const Flotilla__KnownLoss *loss);
 

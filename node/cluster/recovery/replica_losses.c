@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/commands.h"
 #include "node/cluster/peers/peers.h"
 #include "node/cluster/recovery/known_losses.h"
+#include "node/cluster/recovery/loss_event.h"
 #include "node/cluster/recovery/loss_tracking.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"
@@ -39,12 +40,29 @@ static void report_if_unknown(struct replica_check *check, const Flotilla__Known
 
 /* ---- forks ---- */
 
-/* The term of a stopped replica is constant, and a later fork has a higher one. */
-static Flotilla__KnownLoss describe_fork(const struct cluster *c, uint64_t raft_group_id)
+/* Returns the hosts that may run on older copies of their disks. Either side of a fork can win. But a copy
+ * begins with a start, so a node that was contradicted on entries from before its start is the original. */
+static struct node_set find_suspects(const struct cluster *c, struct node_set voters)
+{
+    struct node_set suspects = node_set_hosts(&voters);
+    if (!consensus_has_forked_since_start(cluster_options(c)->consensus))
+        node_set_remove(&suspects, host_of_node(cluster_self(c)));
+    return suspects;
+}
+
+/* The term of a stopped replica is constant, and a later fork has a higher one. The result points into
+ * `suspects`. */
+static Flotilla__KnownLoss describe_fork(const struct cluster *c, uint64_t raft_group_id,
+                                         struct node_set *suspects)
 {
     struct journal_group state;
     journal_get(cluster_options(c)->journal, raft_group_id, &state);
-    return describe(LOSS_FORK, raft_group_id, state.term << 32 | cluster_self(c));
+
+    Flotilla__KnownLoss loss = describe(LOSS_FORK, raft_group_id, state.term << 32 | cluster_self(c));
+    loss.suspects = suspects->ids;
+    loss.n_suspects = suspects->count;
+    loss.offset_jump = loss_offset_jump(c);
+    return loss;
 }
 
 static void check_fork(void *data, uint64_t raft_group_id)
@@ -55,7 +73,8 @@ static void check_fork(void *data, uint64_t raft_group_id)
         metadata_topic_by_group(cluster_metadata(check->cluster), raft_group_id, &partition) == NULL)
         return;
 
-    const Flotilla__KnownLoss loss = describe_fork(check->cluster, raft_group_id);
+    struct node_set suspects = find_suspects(check->cluster, partition_voters(partition));
+    const Flotilla__KnownLoss loss = describe_fork(check->cluster, raft_group_id, &suspects);
     report_if_unknown(check, &loss);
 }
 
@@ -74,7 +93,8 @@ static void check_metadata_fork(struct replica_check *check)
     if (replica_losses_of(c)->has_reported_metadata || env_sabotaged(cluster_env(c), SABOTAGE_LOSS_FORGOTTEN))
         return;
 
-    Flotilla__KnownLoss loss = describe_fork(c, METADATA_GROUP_ID);
+    struct node_set suspects = find_suspects(c, peers_of(c)->voters);
+    Flotilla__KnownLoss loss = describe_fork(c, METADATA_GROUP_ID, &suspects);
     loss.node_id = cluster_self(c);
     loss.time_ms = cluster_time_ms(c);
     const Flotilla__ControllerRequest request =

@@ -21,6 +21,7 @@ static const char *const kinds[LOSS_KINDS] = {[LOSS_HOLE] = "hole",
                                               [LOSS_REMOVED_REPLICA] = "removed_replica",
                                               [LOSS_FORK] = "fork",
                                               [LOSS_REJECTED_COPY] = "rejected_copy",
+                                              [LOSS_OLDER_COPY] = "older_copy",
                                               [LOSS_ROLLBACK] = "rollback",
                                               [LOSS_RECOVERY] = "recovery",
                                               [LOSS_RESTORE] = "restore",
@@ -140,6 +141,10 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
             "All restore points and all records that only the bucket had are %s. The cluster begins a "
             "new archive, and lists the missing offsets of each partition as accepted losses.",
             verb);
+    else if (loss->kind == LOSS_OLDER_COPY)
+        add_sentence(cost,
+                     "Any records that the log accepted after the copy was made are gone. Records that it "
+                     "accepted before this was known can have their offsets, so a consumer can miss them.");
     else if (loss->kind == LOSS_UNCERTAIN_TAIL || loss->raft_group_id == METADATA_GROUP_ID)
         add_sentence(cost, "The latest records may be gone. New records get much higher offsets.");
     else if (loss->end_offset < 0)
@@ -295,6 +300,19 @@ static json_t *way_back_to_original(const Flotilla__KnownLoss *loss)
     return json_string(text);
 }
 
+static json_t *way_back_from_older_copy(const Flotilla__KnownLoss *loss)
+{
+    char text[LOSS_SUMMARY_SIZE];
+    snprintf(
+        text, sizeof text,
+        "If the original disk of node %" PRIu32 " or a later snapshot exists, keep it. In its data "
+        "directory, `flotilla log dump --records .` prints the records, under group %" PRIu64
+        ". If you have a backup, `flotilla restore` can copy them to a new topic or queue. If the node's "
+        "disk was never replaced by a copy, nothing is lost.",
+        host_of_node(loss->node_id), loss->raft_group_id);
+    return json_string(text);
+}
+
 static const char *fixed_way_back(const Flotilla__KnownLoss *loss)
 {
     if (loss->kind == LOSS_FORK)
@@ -345,6 +363,8 @@ static json_t *way_back(const struct service *s, const Flotilla__KnownLoss *loss
         return way_back_from_removal(loss);
     if (loss->kind == LOSS_REJECTED_COPY)
         return way_back_to_original(loss);
+    if (loss->kind == LOSS_OLDER_COPY)
+        return way_back_from_older_copy(loss);
     return json_string(fixed_way_back(loss));
 }
 

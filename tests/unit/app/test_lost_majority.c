@@ -366,11 +366,12 @@ static void roll_back_majority(void)
     start_majority();
 }
 
-/* Returns the Raft group of the only open loss in the majority's table, which must be the survivor's fork. */
+/* Returns the Raft group of the first open loss in the majority's table, which must be the survivor's fork.
+ */
 static uint64_t recorded_fork(void)
 {
     const Flotilla__KnownLoss *loss;
-    assert_int_equal(known_losses_open(cluster_metadata(cluster.nodes[0]->cluster), &loss), 1);
+    assert_int_not_equal(known_losses_open(cluster_metadata(cluster.nodes[0]->cluster), &loss), 0);
     assert_int_equal(loss->kind, LOSS_FORK);
     assert_int_equal(loss->node_id, SURVIVOR + 1);
     return loss->raft_group_id;
@@ -462,6 +463,85 @@ static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
     assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), ERR_CLUSTER_MISMATCH);
     recover_from_survivor();
     assert_records("single", single, partition, "single");
+}
+
+/* Returns the number of open losses that name the partition. */
+static unsigned count_losses(const struct partition_meta *p)
+{
+    size_t count;
+    unsigned found = 0;
+    Flotilla__KnownLoss *const *losses = known_losses(cluster_metadata(cluster.nodes[0]->cluster), &count);
+    for (size_t i = 0; i < count; i++)
+        found += losses[i]->raft_group_id == p->raft_group_id && losses[i]->state == LOSS_OPEN;
+    return found;
+}
+
+/* Checks that the partitions of "single" have one loss and have jumped, except for that on node `spared`. */
+static void assert_only_replicas_have_jumped(const uint8_t id[16], uint32_t spared)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        struct client c;
+        int64_t offset;
+        connect_to_leader(0, "single", i, &c);
+        assert_int_equal(produce(&c, id, i, "new", RECORDS, -1, &offset), 0);
+        client_close(&c);
+
+        const struct partition_meta *p =
+            &metadata_topic_by_id(cluster_metadata(cluster.nodes[0]->cluster), id)->partitions[i];
+        assert_int_equal(count_losses(p), !partition_has_replica(p, spared));
+        assert_int_equal(offset > RECORDS, !partition_has_replica(p, spared));
+    }
+}
+
+/* Two partitions fork, and no other node has seen the records of the only replicas. */
+static void test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes(void **state)
+{
+    uint8_t single[16], second[16];
+    (void)state;
+    create(0, "single", NODES, 1, single);
+    create(0, "second", 1, NODES, second);
+    run_for(15000);
+    back_up_majority();
+    for (uint32_t i = 0; i < NODES; i++)
+        write_records(0, "single", single, i, "single", 1);
+    write_records(0, "second", second, 0, "second", 1);
+    write_and_kill_all();
+
+    /* The copies are recent enough for the generations to miss them. */
+    char path[128];
+    snprintf(path, sizeof path, "%s/%u/addresses", cluster.directory, SURVIVOR + 1);
+    assert_int_equal(env_remove(sim_host_restart(cluster.hosts[SURVIVOR]), path), 0);
+    sim_host_kill(cluster.hosts[SURVIVOR]);
+    roll_back_majority();
+    run_for(5000);
+    start(SURVIVOR);
+    await_reason(SURVIVOR, "2 replicas are stopped");
+    assert_only_replicas_have_jumped(single, SURVIVOR + 1);
+}
+
+/* A node that has committed the contradicted entries since its start can be the copy itself. */
+static void test_fork_since_start_casts_doubt_on_its_reporter(void **state)
+{
+    uint8_t single[16];
+    (void)state;
+    create(0, "single", NODES, 1, single);
+    run_for(15000);
+    back_up_majority();
+    write_records(0, "kept", topic_id, 0, "kept", 1);
+    for (unsigned i = 0; i < SURVIVOR; i++) {
+        local_nodes_kill_node(&cluster, i);
+        rpc_set_peer_generation(cluster.nodes[SURVIVOR]->rpc, i + 1, (struct generation){0});
+        sim_link_cut(cluster.hosts[i], cluster.hosts[SURVIVOR]);
+        sim_link_cut(cluster.hosts[SURVIVOR], cluster.hosts[i]);
+    }
+    roll_back_majority();
+    write_records(0, "kept", topic_id, 0, "other", 2);
+    for (unsigned i = 0; i < SURVIVOR; i++) {
+        sim_link_heal(cluster.hosts[i], cluster.hosts[SURVIVOR]);
+        sim_link_heal(cluster.hosts[SURVIVOR], cluster.hosts[i]);
+    }
+    await_reason(SURVIVOR, "1 replicas are stopped");
+    assert_only_replicas_have_jumped(single, 0);
 }
 
 /* ---- missing files ---- */
@@ -783,6 +863,8 @@ int main(void)
         TEST(test_discarded_replica_is_refilled_by_its_leader),
         TEST(test_replica_stops_when_rolled_back_peers_reuse_its_terms),
         TEST(test_metadata_rollback_keeps_only_replica_of_partition),
+        TEST(test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes),
+        TEST(test_fork_since_start_casts_doubt_on_its_reporter),
         TEST(test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory),
         TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica),
         TEST(test_former_directory_does_not_vote_if_a_peer_knows_its_successor),

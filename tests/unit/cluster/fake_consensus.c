@@ -603,6 +603,12 @@ uint64_t consensus_usual_silence_ms(const struct consensus *c, uint32_t node_id)
     return 0;
 }
 
+bool consensus_has_forked_since_start(const struct consensus *c)
+{
+    (void)c;
+    return false;
+}
+
 bool consensus_in_sync(const struct consensus *c, uint64_t group, uint32_t node_id)
 {
     uint32_t leader = consensus_leader_of(c, group, NULL);

@@ -16,8 +16,8 @@ static const struct field loss_fields[] = {
     INTEGER("revision", REQUIRED, "It increases whenever the extent or the cost changes."),
     STRING("state", REQUIRED, "open, accepted, or done once the replicas have carried the loss out."),
     STRING("kind", REQUIRED,
-           "hole, tail, uncertain_tail, empty_replica, removed_replica, fork, rejected_copy, remote, "
-           "archive, rollback, recovery or restore. Later versions may add kinds."),
+           "hole, tail, uncertain_tail, empty_replica, removed_replica, fork, rejected_copy, older_copy, "
+           "remote, archive, rollback, recovery or restore. Later versions may add kinds."),
     INTEGER("time_ms", REQUIRED | CLUSTER_TIME, "When the loss was found."),
     INTEGER("node", REQUIRED, "The node that reported it."),
     STRING("topic", OPTIONAL, "The topic, unless the loss is in a queue's own log or in the whole cluster."),

@@ -8,6 +8,7 @@
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/cluster/metadata/recovery/forks.h"
 #include "node/cluster/metadata/recovery/recovery_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/metadata/shares/delegate.h"

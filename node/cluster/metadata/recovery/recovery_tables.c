@@ -17,8 +17,7 @@ static void note_skipped(struct recovery_tables *r, uint64_t first_group_id)
     r->skipped_group_ids[r->count++] = first_group_id;
 }
 
-/* If `lost` is not NULL, the logs that survive the loss of these hosts keep their offsets. */
-static int record_loss(struct metadata *m, const Flotilla__Loss *loss, const struct lost_hosts *lost)
+int recovery_record_loss(struct metadata *m, const Flotilla__Loss *loss, const struct lost_hosts *lost)
 {
     if ((uint64_t)loss->time_ms > LOSS_NUMBER_MAX || (uint64_t)loss->end_offset > LOSS_NUMBER_MAX ||
         (uint64_t)loss->offset_jump > LOSS_NUMBER_MAX)
@@ -40,7 +39,7 @@ static int record_loss(struct metadata *m, const Flotilla__Loss *loss, const str
 
 int command_record_loss(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
-    return record_loss(m, message->record_loss, NULL);
+    return recovery_record_loss(m, message->record_loss, NULL);
 }
 
 /* The target keeps its size, and so the replication factor. */
@@ -90,7 +89,7 @@ int command_recover(struct metadata *m, const Flotilla__MetadataCommand *message
     const Flotilla__Recover *command = message->recover;
     const struct lost_hosts lost = {command->lost, command->n_lost};
     if (command->loss != NULL) {
-        int rc = record_loss(m, command->loss, command->spares_intact_logs ? &lost : NULL);
+        int rc = recovery_record_loss(m, command->loss, command->spares_intact_logs ? &lost : NULL);
         if (rc != 0)
             return rc;
     }
