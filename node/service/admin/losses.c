@@ -111,6 +111,8 @@ static void add_fork_extent(json_t *cost, const Flotilla__KnownLoss *loss)
                  "Keeping the history of node %" PRIu32 " discards everything that the other nodes have "
                  "acknowledged since the fork, in all logs, and their partitions with a single replica.",
                  host_id);
+    if (loss->raft_group_id != METADATA_GROUP_ID)
+        add_sentence(cost, "The partition's offsets have jumped, so that no more of them are issued twice.");
     add_sentence(cost, "Accepting the loss chooses neither history, and changes no file.");
 }
 

@@ -421,6 +421,14 @@ static void test_discarded_replica_is_refilled_by_its_leader(void **state)
     start(SURVIVOR);
     await_all_ready();
     assert_records("kept", topic_id, 0, "other");
+
+    /* The discarded history may have been longer. */
+    struct client c;
+    int64_t offset;
+    connect_to_leader(0, "kept", 0, &c);
+    assert_int_equal(produce(&c, topic_id, 0, "new", RECORDS, -1, &offset), 0);
+    client_close(&c);
+    assert_true(offset > UINT32_MAX);
 }
 
 /* An election follows the backup both before and after the rollback, so the conflicting entries have the same

@@ -44,7 +44,7 @@ static bool is_covered(const struct metadata *m, const Flotilla__KnownLoss *fork
 struct search {
     const struct metadata *metadata;
     const Flotilla__KnownLoss *fork;
-    uint64_t *raft_group_ids; /* The logs that may have gone back. It has space for all partitions. */
+    uint64_t *raft_group_ids; /* The logs that may have gone back. It has space for one more than all. */
     size_t count;
 };
 
@@ -81,7 +81,10 @@ static void follow_fork(struct metadata *m, const Flotilla__KnownLoss *fork)
     loss.offset_jump = fork->offset_jump;
     loss.raft_group_ids = s.raft_group_ids;
     loss.n_raft_group_ids = s.count;
-    if (s.count > 0)
+    /* Clients have seen the offsets of both histories of the forked log. */
+    if (fork->raft_group_id != METADATA_GROUP_ID)
+        s.raft_group_ids[loss.n_raft_group_ids++] = fork->raft_group_id;
+    if (loss.n_raft_group_ids > 0)
         (void)recovery_record_loss(m, &loss, NULL); /* It fails only for a forged time or jump. */
 
     const uint64_t fork_id = fork->id;

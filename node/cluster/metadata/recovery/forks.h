@@ -2,7 +2,8 @@
  *
  * A fork shows that voters of one log run on older copies of their disks, so their other logs have gone back
  * too. A log with a voter elsewhere reveals that by a fork of its own. Each of the others gets a
- * LOSS_OLDER_COPY and skips its offsets, in the same command that adds the fork. */
+ * LOSS_OLDER_COPY and skips its offsets, in the same command that adds the fork. A forked partition skips
+ * too. */
 #ifndef CLUSTER_METADATA_RECOVERY_FORKS_H
 #define CLUSTER_METADATA_RECOVERY_FORKS_H
 
