@@ -96,7 +96,7 @@ static void on_described(struct group_req *base, int status)
         status = ERR_INVALID_GROUP; /* Only a classic group can have the empty id. */
     if (status != 0) {
         g->error_code = kafka_group_error(base, status);
-        g->error_message = kafka_string_of(error_text(status));
+        g->error_message = kafka_string_of(kafka_group_error_message(status, error_text(status)));
     } else if (item->req.description->summary.kind != call->kind) {
         /* Tools try DescribeGroups only after this error. */
         g->error_code = KAFKA_ERR_GROUP_ID_NOT_FOUND;

@@ -68,7 +68,7 @@ static void respond_failure(struct group_req *base, int status)
         respond_error(base->data,
                       status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST
                                                   : kafka_group_error(base, status),
-                      error_describe(base->error));
+                      kafka_group_error_message(status, error_describe(base->error)));
 }
 
 static void on_polled(struct group_req *base, int status)
@@ -187,7 +187,8 @@ static void on_share_heartbeat(struct group_req *base, int status)
     if (status != 0) {
         response.error_code =
             status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST : kafka_share_group_error(base, status);
-        response.error_message = kafka_string_of(error_describe(base->error));
+        response.error_message =
+            kafka_string_of(kafka_group_error_message(status, error_describe(base->error)));
     } else {
         response.member_id = kafka_string_of(req->member_id);
         response.member_epoch = req->new_epoch;

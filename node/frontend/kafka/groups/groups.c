@@ -19,6 +19,21 @@ int16_t kafka_share_group_error(const struct group_req *req, int status)
     return kafka_group_error(req, status);
 }
 
+const char *kafka_group_error_message(int status, const char *description)
+{
+    switch (status) {
+    case ERR_NOT_LEADER:
+    case ERR_NOT_REPLICA:
+        return "this node is not the group's coordinator; find the coordinator again";
+    case ERR_LEADER_NOT_AVAILABLE:
+        return "the group has no coordinator that is ready; try again";
+    case ERR_FENCED_MEMBER:
+        return "another member has joined with the same group.instance.id";
+    default:
+        return description;
+    }
+}
+
 /* ---- requests about one group ---- */
 
 static void cancel_call(struct request *r)

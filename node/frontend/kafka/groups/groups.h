@@ -9,6 +9,9 @@
 int16_t kafka_group_error(const struct group_req *req, int status);
 /* Works like kafka_group_error for a call about a share group, which may have used the group's queues. */
 int16_t kafka_share_group_error(const struct group_req *req, int status);
+/* Returns the message for a failed call. That is the service's `description`, except where the service speaks
+ * of the partition that stores the group, or does not know Kafka's name for the cause. */
+const char *kafka_group_error_message(int status, const char *description);
 
 /* ---- requests about one group ---- */
 

@@ -39,7 +39,7 @@ static void encode_group_error(struct request *r, const struct group_req *req, i
     if (status == 0)
         return;
     *code = kafka_share_group_error(req, status);
-    *message = kafka_copy_text(r, error_describe(req->error));
+    *message = kafka_copy_text(r, kafka_group_error_message(status, error_describe(req->error)));
 }
 
 static void respond(struct request *r, const void *response)

@@ -199,6 +199,8 @@ static bool try_heartbeat(struct member *m, unsigned node, bool loses_response)
                   r->error_code == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE ||
                   r->error_code == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS,
               "a heartbeat got an error that clients do not retry");
+        check(memmem(r->error_message.data, (size_t)r->error_message.size, "partition", 9) == NULL,
+              "an error of a group speaks of a partition");
     }
     return r->error_code == 0;
 }
