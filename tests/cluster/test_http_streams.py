@@ -45,7 +45,7 @@ def check_start_and_resumption(c, nodes):
         api("DELETE", "/topics/t")
         assert stream.next_data("problem")["code"] == "unknown_topic" and not stream.next_event()
     fill_topic(api, "t")
-    api("GET", "/topics/t/events", status=404, headers={"Last-Event-ID": last_id})
+    assert "has been deleted" in str(api("GET", "/topics/t/events", status=404, headers={"Last-Event-ID": last_id}))
 
 
 def check_slow_reader_is_not_read_ahead_of(c, nodes):

@@ -96,7 +96,8 @@ def check_tails_show_new_matches_once(c, nodes):
     with Stream(nodes[0], "live", "search=lamp", queue.id, kind="queues") as resumed:
         assert values(resumed.take(1)) == ["last lamp"]
     api("PUT", "/queues/late", {"settings": {"ttl": "1ms"}})
-    api("GET", "/queues/late/events", status=400, headers={"Last-Event-ID": queue.id})
+    api("GET", "/queues/late/events", status=404, headers={"Last-Event-ID": queue.id})
+    api("GET", "/queues/late/events", status=400, headers={"Last-Event-ID": "x"})
     command = ["flotilla", "queue", "dead", "list", "late", "--follow", "--search", "lamp", "--count", "1", "--json"]
     with subprocess.Popen(command, env=c.environment, stdout=subprocess.PIPE, text=True) as tail:
         try:

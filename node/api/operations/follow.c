@@ -51,6 +51,9 @@ static int parse_id(const char *id, struct position *p)
     int size;
     if (sscanf(id, "%8" SCNx32 "%n", &tag, &size) != 1 || size != 8)
         return ERR_INVALID_ARGUMENT;
+    if (tag != p->topic_tag)
+        return ERR_UNKNOWN_TOPIC;
+
     for (id += size; *id != '\0'; id += size) {
         if (sscanf(id, ",%9" SCNu32 ":%18" SCNd64 "%n", &partition, &offset, &size) != 2 || offset < 0)
             return ERR_INVALID_ARGUMENT;
@@ -58,7 +61,7 @@ static int parse_id(const char *id, struct position *p)
             return ERR_UNKNOWN_PARTITION;
         p->offsets[partition - p->first] = offset;
     }
-    return tag == p->topic_tag ? 0 : ERR_UNKNOWN_TOPIC;
+    return 0;
 }
 
 /* ---- on a leader. The id names the partitions to read, and the result has a row for each that has advanced.
@@ -303,10 +306,13 @@ static void follow(struct api_call *call)
     for (uint32_t i = 0; i < f->position.count; i++)
         f->position.offsets[i] = -1;
     int rv = id[0] != '\0' ? parse_id(id, &f->position) : 0;
-    if (rv != 0)
+    if (rv == ERR_UNKNOWN_TOPIC)
         api_fail(call, rv,
-                 "Last-Event-ID is from another stream or from a deleted topic; start again without it, at "
-                 "an offset or a time");
+                 "the topic that this stream followed has been deleted, and the name now belongs to another "
+                 "one; start a new stream");
+    else if (rv != 0)
+        api_fail(call, rv,
+                 "Last-Event-ID is not from this stream; start again without it, at an offset or a time");
     else if (id[0] == '\0')
         find_start(f, topic);
     else if (call->is_relayed)

@@ -54,20 +54,24 @@ static json_t *format_id(const struct queue_tail *t)
     return json_string(id);
 }
 
-static bool parse_id(struct queue_tail *t, const char *id)
+/* Returns 0, ERR_UNKNOWN_QUEUE if the id is of another queue, or ERR_INVALID_ARGUMENT. */
+static int parse_id(struct queue_tail *t, const char *id)
 {
     uint32_t tag;
     int size;
-    if (sscanf(id, "%8" SCNx32 "%n", &tag, &size) != 1 || tag != t->tag)
-        return false;
+    if (sscanf(id, "%8" SCNx32 "%n", &tag, &size) != 1 || size != 8)
+        return ERR_INVALID_ARGUMENT;
+    if (tag != t->tag)
+        return ERR_UNKNOWN_QUEUE;
+
     for (id += size; *id != '\0' && t->count < LOGS_MAX; id += size) {
         struct scan_cursor *c = &t->logs[t->count++];
         if (sscanf(id, ",%5" SCNu32 ":%18" SCNd64 "%n", &c->partition, &c->offset, &size) != 2 ||
             c->offset < 0)
-            return false;
+            return ERR_INVALID_ARGUMENT;
         c->offset += env_sabotaged(t->call->service->env, SABOTAGE_TAIL_SKIPS);
     }
-    return *id == '\0' && t->count > 0;
+    return *id == '\0' && t->count > 0 ? 0 : ERR_INVALID_ARGUMENT;
 }
 
 /* ---- steps ---- */
@@ -163,13 +167,19 @@ static void on_queue_found(struct definition_req *req, int status)
     t->queue_id = req->queue_id;
     t->tag = (uint32_t)req->queue_id;
     t->finds_ends = id[0] == '\0';
-    if (t->finds_ends) {
+    if (t->finds_ends)
         t->count = 1;
-    } else if (!parse_id(t, id)) {
-        api_fail(call, ERR_INVALID_ARGUMENT,
-                 "Last-Event-ID is from another stream or from a deleted queue; start again without it");
+    else
+        status = parse_id(t, id);
+    if (status != 0) {
+        api_fail(call, status,
+                 status == ERR_UNKNOWN_QUEUE
+                     ? "the queue that this stream followed has been deleted, and the name now belongs to "
+                       "another one; start a new stream"
+                     : "Last-Event-ID is not from this stream; start again without it");
         return;
     }
+
     /* A random start keeps the backlog of one partition from starving the others. */
     t->current = (size_t)(env_random(call->service->env) % t->count);
     step(t);
