@@ -1,5 +1,6 @@
 /* Merges the nodes' status reports; see cluster_health.h. */
 #include "proto/cluster_health.h"
+#include "proto/util/utf8.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -24,16 +25,17 @@ struct survey {
     bool is_healthy, is_upgrade_incomplete;
 };
 
-/* Returns a new string. If `text` is not UTF-8, as a path may be, its non-ASCII bytes become question marks.
- */
+/* Returns a new string, also if `text` is not UTF-8, as a path may be. */
 static json_t *string_of(const char *text)
 {
-    char copy[HEALTH_MESSAGE_SIZE];
     json_t *string = json_string(text);
-    size_t size = 0;
-    for (; string == NULL && text[size] != '\0' && size < sizeof(copy); size++)
-        copy[size] = (unsigned char)text[size] < 0x80 ? text[size] : '?';
-    return string != NULL ? string : json_stringn(copy, size);
+    if (string != NULL)
+        return string;
+
+    char copy[HEALTH_MESSAGE_SIZE];
+    snprintf(copy, sizeof(copy), "%s", text);
+    utf8_repair(copy);
+    return json_string(copy);
 }
 
 static json_t *integer_if(bool is_known, uint64_t value)

@@ -4,6 +4,7 @@
 #include "proto/queue/history.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
+#include "proto/util/utf8.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,11 +50,10 @@ json_t *value_of_text(const char *text)
     json_t *value = json_string(text);
     if (value != NULL)
         return value;
-    size_t size = strlen(text);
-    char *copy = memory_alloc(size);
-    for (size_t i = 0; i < size; i++)
-        copy[i] = (unsigned char)text[i] < 0x80 ? text[i] : '?';
-    value = json_stringn(copy, size);
+
+    char *copy = memory_strdup(text);
+    utf8_repair(copy);
+    value = json_string(copy);
     free(copy);
     return value;
 }

@@ -1,6 +1,7 @@
 #include "proto/util/utf8.h"
 
 #include <stdint.h>
+#include <string.h>
 
 size_t utf8_span(const void *data, size_t size)
 {
@@ -22,4 +23,11 @@ size_t utf8_span(const void *data, size_t size)
             return at;
     }
     return size;
+}
+
+void utf8_repair(char *text)
+{
+    size_t size = strlen(text);
+    for (size_t at = utf8_span(text, size); at < size; at += utf8_span(text + at, size - at))
+        text[at] = '?';
 }

@@ -16,7 +16,9 @@
 #include "node/frontend/amqp/unacked.h"
 #include "node/service/queues/consume/receiver.h"
 
-enum { AMQP_ERROR_TEXT_SIZE = 320 };
+enum {
+    AMQP_ERROR_TEXT_SIZE = 1024
+}; /* A text may quote several names, which are shortened when it is sent. */
 
 enum amqp_channel_state { AMQP_CHANNEL_IS_CLOSED, AMQP_CHANNEL_IS_OPEN, AMQP_CHANNEL_AWAITS_CLOSE_OK };
 enum amqp_channel_mode { AMQP_MODE_PLAIN, AMQP_MODE_CONFIRM, AMQP_MODE_TRANSACTION };

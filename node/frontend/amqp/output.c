@@ -2,6 +2,7 @@
  * interleaved with others. */
 #include "node/frontend/amqp/amqp_connection.h"
 #include "node/frontend/common/error_message.h"
+#include "proto/util/utf8.h"
 #include <stdio.h>
 
 /* Copying a smaller body is cheaper than another slice in the write, and does not keep its whole batch in
@@ -24,26 +25,38 @@ void amqp_send_method(struct amqp_connection *c, uint16_t channel, const struct 
     amqp_send_bytes(c, frames->data, frames->size);
 }
 
-/* Returns the size of the longest prefix that fits into a short string and does not end within a UTF-8
- * character. Some clients fail on a text that is not UTF-8. */
-static size_t short_string_size(const char *text)
+/* Truncates each long word, which is a name that the client has chosen, so that the reason after it fits. */
+static void shorten_words(char *text)
 {
-    size_t size = strnlen(text, AMQP_SHORT_STRING_MAX);
-    while (size > 0 && (text[size] & 0xC0) == 0x80)
-        size--;
-    return size;
+    enum { KEPT_BYTES = 48, ELLIPSIS_BYTES = 3, CLOSING_BYTES = 2 }; /* The word may end with "':". */
+
+    for (char *word = text; *word != '\0'; word += strspn(word, " ")) {
+        size_t size = strcspn(word, " ");
+        if (size > KEPT_BYTES + ELLIPSIS_BYTES + CLOSING_BYTES) {
+            char *cut = word + utf8_span(word, KEPT_BYTES);
+            const char *rest = word + size - CLOSING_BYTES;
+            memset(cut, '.', ELLIPSIS_BYTES);
+            memmove(cut + ELLIPSIS_BYTES, rest, strlen(rest) + 1);
+        }
+        word += strcspn(word, " ");
+    }
 }
 
 void amqp_send_close(struct amqp_connection *c, uint16_t channel, enum amqp_reply code,
                      enum amqp_method_kind cause, const char *text)
 {
-    char reply[2 * AMQP_SHORT_STRING_MAX];
-    snprintf(reply, sizeof(reply), "%s - %.*s", amqp_reply_name(code), AMQP_SHORT_STRING_MAX,
+    char reply[ERROR_MESSAGE_SIZE];
+    snprintf(reply, sizeof(reply), "%s - %s", amqp_reply_name(code),
              error_message_or_text(ERR_UNKNOWN, text));
+    if (strlen(reply) > AMQP_SHORT_STRING_MAX)
+        shorten_words(reply);
+    utf8_repair(reply); /* Some clients fail on a text that is not UTF-8. */
+
+    size_t size = utf8_span(reply, strnlen(reply, AMQP_SHORT_STRING_MAX));
     amqp_send_method(c, channel,
                      &(struct amqp_method){.kind = channel == 0 ? AMQP_CONNECTION_CLOSE : AMQP_CHANNEL_CLOSE,
                                            .code = (uint16_t)code,
-                                           .text = {reply, short_string_size(reply)},
+                                           .text = {reply, size},
                                            .class_id = amqp_method_info(cause)->class_id,
                                            .method_id = amqp_method_info(cause)->method_id});
 }

@@ -6,6 +6,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "proto/util/utf8.h"
 #include <proton/logger.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -72,9 +73,7 @@ void amqp1_set_condition(pn_condition_t *condition, const char *name, const char
 {
     char text[400]; /* The frame must fit the least max-frame-size. */
     snprintf(text, sizeof(text), "%s", description[0] != '\0' ? description : name);
-    for (char *at = text; *at != '\0'; at++)
-        if (*at & 0x80)
-            *at = '?';
+    utf8_repair(text);
     pn_condition_set_name(condition, name);
     pn_condition_set_description(condition, text);
 }

@@ -1,5 +1,6 @@
 /* Tests the error table and the translation of errno values. */
 #include "proto/error.h"
+#include "proto/util/utf8.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <ctype.h>
 #include <errno.h>
@@ -14,6 +15,15 @@ static const struct {
 #undef X
 };
 enum { COUNT = sizeof(table) / sizeof(table[0]) };
+
+static void test_repair_replaces_only_the_bytes_that_are_not_utf8(void **state)
+{
+    char text[] = "\xe2\x82\xac\xe2\x82 is \xff \xc3\xa9\xc3";
+
+    (void)state;
+    utf8_repair(text);
+    assert_string_equal(text, "\xe2\x82\xac?? is ? \xc3\xa9?");
+}
 
 static void test_error_names_and_codes_are_unique(void **state)
 {
@@ -170,6 +180,7 @@ int main(void)
         cmocka_unit_test(test_error_without_message_is_described_by_its_code),
         cmocka_unit_test(test_flags_follow_the_text_that_they_describe),
         cmocka_unit_test(test_long_message_is_truncated_between_characters),
+        cmocka_unit_test(test_repair_replaces_only_the_bytes_that_are_not_utf8),
         cmocka_unit_test(test_error_names_and_codes_are_unique),
         cmocka_unit_test(test_code_of_later_version_has_class_of_its_range),
         cmocka_unit_test(test_error_name_is_lowercase_table_name),

@@ -2,6 +2,7 @@
 #include "node/frontend/sqs/call/errors.h"
 #include "node/frontend/common/error_message.h"
 #include "proto/error.h"
+#include "proto/util/utf8.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -110,10 +111,10 @@ static json_t *message_of(const struct sqs_error *error)
     json_t *message = json_string(error->message[0] != '\0' ? error->message : error->type);
     if (message != NULL)
         return message;
-    struct sqs_error ascii = *error;
-    for (char *c = ascii.message; *c != '\0'; c++)
-        *c = (unsigned char)*c < 0x80 ? *c : '?';
-    return json_string(ascii.message);
+
+    struct sqs_error repaired = *error;
+    utf8_repair(repaired.message);
+    return json_string(repaired.message);
 }
 
 bool sqs_error_is_retriable(const struct sqs_error *error)

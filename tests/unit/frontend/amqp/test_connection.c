@@ -46,7 +46,8 @@ static void expect_error(int code, enum amqp_method_kind cause, const char *text
 
 /* ---- the table of errors ---- */
 
-#define Q .queue = TEXT("q")
+#define Q     .queue = TEXT("q")
+#define SIXTY "012345678901234567890123456789012345678901234567890123456789"
 
 static void test_invalid_method_gets_documented_error(void **state)
 {
@@ -72,6 +73,7 @@ static void test_invalid_method_gets_documented_error(void **state)
          "no exchange 'no'"},
         {METHOD(BASIC_CONSUME, .queue = TEXT("no")), "", 404, "no queue 'no'"},
         {METHOD(BASIC_GET, .queue = TEXT("no")), "", 404, "no queue 'no'"},
+        {METHOD(BASIC_GET, .queue = TEXT(SIXTY SIXTY SIXTY SIXTY)), "", 404, "...9' in vhost '/'"},
         {METHOD(QUEUE_PURGE), "", 404, "no previously declared queue"},
         {METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true), "", 405, "exclusive access"},
         {METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .passive = true), "", 405, "exclusive access"},
