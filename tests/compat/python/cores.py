@@ -105,7 +105,9 @@ def reassign():
         assert admin.alter_partition_reassignments({moved: target}) == {moved: None}
         eventually(lambda: (column("moved", "replica_nodes"), admin.list_partition_reassignments([moved])), ([target], {}))
         eventually(lambda: holders("moved"), target)
-    consumer = KafkaConsumer("moved", bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60000)
+    consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60000)
+    consumer.topics()  # A subscription is lost while the first Metadata request is in flight (docs/reference/kafka.md).
+    consumer.subscribe(["moved"])
     assert next(consumer).value == b"kept"
     consumer.close()
 

@@ -45,8 +45,10 @@ def produce(bootstrap):
 
 
 def consume(bootstrap):
-    consumer = KafkaConsumer(TOPIC, bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60000,
+    consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60000,
                              max_partition_fetch_bytes=FETCH_BYTES)
+    consumer.topics()  # A subscription is lost while the first Metadata request is in flight (docs/reference/kafka.md).
+    consumer.subscribe([TOPIC])
     values = [next(consumer).value for _ in range(RECORDS)]
     assert values == [VALUE] * RECORDS
     throttled = consumer.metrics()["consumer-metrics"]["throttle-time-max"]
