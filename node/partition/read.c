@@ -193,6 +193,18 @@ static int recent_error(const struct remote_load *load)
     return load->error;
 }
 
+/* Returns true if a read at `offset` would wait for the bucket, and then starts the download. The read would
+ * join a pending `load`, which may still wait for a listing although another request has brought the block.
+ */
+static bool would_wait(struct partition *p, const struct remote_load *load, int64_t offset)
+{
+    if (load != NULL && is_ready(load))
+        return false;
+    if (load != NULL && load->call.partition != NULL)
+        return load->call.req.is_cache_miss;
+    return !remote_prepare_read(partition_remote(p), offset);
+}
+
 /* Waits for `load`, which is not ready, or for a new one if it is NULL. */
 static void join_load(struct partition *p, struct remote_load *load, struct bucket_wait *w, int64_t offset,
                       size_t max_bytes, void (*cb)(struct bucket_wait *w))
@@ -225,7 +237,7 @@ int partition_await_bucket(struct partition *p, struct bucket_wait *w, int64_t o
     struct remote_load *load = find_load(p, offset);
     if (recent_error(load) != 0)
         return load->error;
-    if ((load != NULL && is_ready(load)) || remote_prepare_read(partition_remote(p), offset))
+    if (!would_wait(p, load, offset))
         return 0;
     join_load(p, load, w, offset, REMOTE_BLOCK_BYTES, cb);
     return 1;
@@ -328,8 +340,8 @@ static int read_remote(struct partition_read *read)
         take(read, load);
         return 1;
     }
-    read->needs_bucket = read->skips_bucket && partition_is_remote(p, read->offset) &&
-                         !remote_prepare_read(partition_remote(p), read->offset);
+    read->needs_bucket =
+        read->skips_bucket && partition_is_remote(p, read->offset) && would_wait(p, load, read->offset);
     if (read->needs_bucket)
         return 1;
     join_load(p, load, &read->wait, read->offset, read->max_bytes, on_read_woken);

@@ -436,6 +436,7 @@ void remote_read(struct remote_source source, struct remote_req *req, int64_t of
     const struct range_entry *e = find_cached(source, offset);
     if (e != NULL)
         range_cache_pin(source.store, &op->pin, &e->range);
+    req->is_cache_miss = e == NULL;
     source.store->counts.hits += e != NULL && e->state == RANGE_READY;
     source.store->counts.misses += e == NULL;
     remote_stream_advance(source, offset, e != NULL);

@@ -24,7 +24,8 @@ struct remote_query {
 
 struct remote_req {
     void *data;
-    uint32_t owner; /* Set by the caller: the owner of any decompression (env/turn_queue.h). */
+    uint32_t owner;     /* Set by the caller: the owner of any decompression (env/turn_queue.h). */
+    bool is_cache_miss; /* Set by remote_read when it is submitted: the request waits for the bucket. */
     /* The results. Each function names those that it sets. They are valid during the callback. */
     bool is_found;
     struct remote_part part;
