@@ -17,6 +17,8 @@ enum {
     /* Limits obsolete records, because start-up reads the entire file into memory. */
     OBSOLETE_MAX_BYTES = 256 * 1024 * 1024,
     ALLOCATE_STEP = 256 * 1024,
+    /* Freeing space on a full disk needs records, so this much is allocated ahead of them. */
+    SPARE_BYTES = 128 * 1024,
     FRAME_BYTES = 1 << 30, /* The frame size field has 32 bits. */
 };
 static const uint64_t lazy_ns = NS_PER_S;
@@ -24,15 +26,17 @@ static const uint64_t retry_ns = 200 * NS_PER_MS;
 
 /* ---- worker jobs ---- */
 
+/* Allocates the file up to `end`, and SPARE_BYTES more if the disk has them. */
 static int journal_reserve(struct journal_copy *copy, uint64_t end)
 {
-    if (end <= copy->allocated)
+    if (end + SPARE_BYTES <= copy->allocated)
         return 0;
-    uint64_t wanted = (end / ALLOCATE_STEP + 1) * ALLOCATE_STEP;
+
+    uint64_t wanted = ((end + SPARE_BYTES) / ALLOCATE_STEP + 1) * ALLOCATE_STEP;
     int status = env_file_allocate(copy->file, copy->allocated, wanted - copy->allocated);
     if (status == 0)
         copy->allocated = wanted;
-    return status;
+    return status == ERR_NO_SPACE && end <= copy->allocated ? 0 : status;
 }
 
 static int journal_append(struct journal_copy *copy, const struct journal_flush *flush)
@@ -66,8 +70,13 @@ static void journal_append_work(struct env_work *job)
 static void journal_compact_work(struct env_work *job)
 {
     struct journal_copy *copy = container_of(job, struct journal_copy, job);
+    struct journal *j = copy->journal;
 
-    copy->status = journal_write_new(copy->journal, &copy->journal->flush.image);
+    copy->status = journal_write_new(j, &j->flush.image);
+
+    /* The old files have just freed the spare space. After a failure, the next append tries again. */
+    for (unsigned i = 0; i < JOURNAL_COPIES && copy->status == 0; i++)
+        (void)journal_reserve(&j->copies[i], j->flush.image.size);
 }
 
 /* ---- starting a flush ---- */

@@ -52,6 +52,24 @@ static void test_journal_waits_for_space_on_full_disk(void **state)
     assert_int_equal(g.vote, 3);
 }
 
+/* A follower on a full disk needs a journal record before it may discard its log. */
+static void test_journal_has_space_for_more_records_whenever_the_disk_fills(void **state)
+{
+    enum { RECORDS_PER_FLUSH = 1000, FLUSHES = 150 }; /* The file grows in several steps, and is compacted. */
+    struct fixture *f = *state;
+    uint64_t term = 0;
+
+    for (unsigned flush = 0; flush < FLUSHES; flush++) {
+        uint64_t sequence = 0;
+        f->faults.allocate_error = flush % 2 == 1 ? ERR_NO_SPACE : 0;
+        for (unsigned i = 0; i < RECORDS_PER_FLUSH; i++)
+            sequence = journal_put_hard_state(f->journal, 1, ++term, 2);
+
+        RUN_UNTIL(f->env, journal_durable(f->journal) >= sequence || journal_waits_for_space(f->journal));
+        assert_false(journal_waits_for_space(f->journal));
+    }
+}
+
 static const char *journal_path(const struct fixture *f, const char *suffix)
 {
     static char path[HELPER_PATH_MAX + 16];
@@ -273,6 +291,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_journal_waits_for_space_on_full_disk),
+        TEST(test_journal_has_space_for_more_records_whenever_the_disk_fills),
         TEST(test_journal_waits_for_disk_space_to_recreate_missing_copy),
         TEST(test_journal_sync_failure_is_fatal),
         TEST(test_journal_sync_failure_of_one_copy_is_fatal),
