@@ -78,7 +78,7 @@ def declare_queues(cluster, channel, sqs):
     channel.queue_declare("orders", durable=True, arguments={"x-schema-validation": "payload", "x-schema-subject": SUBJECT})
     sqs.set_queue_attributes(QueueUrl=sqs.get_queue_url(QueueName="orders")["QueueUrl"], Attributes={"VisibilityTimeout": "45"})
     exported = cluster.flotilla("export")
-    cluster.flotilla("queue", "alter", "orders", "--schema-validation", "none", "--schema-subject", "other")
+    cluster.flotilla("queue", "alter", "orders", "--schema-validation", "id", "--schema-subject", "other")
     wait_for(lambda: "1 changed" in cluster.flotilla("apply", "-f", "-", input=exported))
     cluster.flotilla("queue", "create", "parked")
     cluster.flotilla("queue", "alter", "orders", "--dead-letter", "queue", "--dead-letter-queue", "parked")
