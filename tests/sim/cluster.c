@@ -640,9 +640,7 @@ static void on_loss_accepted(void *data, int status, const Flotilla__ControllerR
     (void)data, (void)status, (void)response, (void)uncertain; /* An open loss is accepted again. */
 }
 
-/* A replica that doubts its last write may have had the entries of another's hole, so the cluster cannot know
- * that they were never committed. */
-static bool is_uncommitted_hole(const struct sim_cluster *c, const Flotilla__KnownLoss *loss)
+bool cluster_is_uncommitted_hole(const struct sim_cluster *c, const Flotilla__KnownLoss *loss)
 {
     bool has_doubt = false;
     CLUSTER_FOR_EACH_NODE (n, c) {
@@ -671,7 +669,7 @@ static void accept_expected_losses(struct sim_node *n)
         if (losses[i]->state != LOSS_OPEN ||
             (losses[i]->kind == LOSS_EMPTY_REPLICA &&
              cluster_node(n->cluster, losses[i]->node_id)->first_core->stands_in) ||
-            (losses[i]->kind != LOSS_EMPTY_REPLICA && !is_uncommitted_hole(n->cluster, losses[i])))
+            (losses[i]->kind != LOSS_EMPTY_REPLICA && !cluster_is_uncommitted_hole(n->cluster, losses[i])))
             continue;
         n->cluster->has_accepted_hole |= losses[i]->kind == LOSS_HOLE;
         Flotilla__AcceptLoss body = FLOTILLA__ACCEPT_LOSS__INIT;

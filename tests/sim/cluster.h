@@ -247,4 +247,8 @@ void cluster_count(struct sim_cluster *c);
 /* Unregisters the nodes' loggers from the assertion handler. Call it before abandoning the cluster. */
 void cluster_unregister_loggers(struct sim_cluster *c);
 
+/* Returns true for a loss that the simulated operator accepts. A replica that doubts its last write may have
+ * had the entries of another's hole, so the cluster cannot know that they were never committed. */
+bool cluster_is_uncommitted_hole(const struct sim_cluster *c, const Flotilla__KnownLoss *loss);
+
 #endif

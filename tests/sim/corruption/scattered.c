@@ -597,6 +597,14 @@ static void check_holes(void *data, struct sim_node *n, struct raft_group *g, st
     }
 }
 
+/* No replica can know that a lost tail or a torn write had nothing that was committed. */
+static bool is_undecidable(const struct sim_cluster *c, const Flotilla__KnownLoss *loss)
+{
+    if (loss->kind == LOSS_HOLE && loss->state != LOSS_OPEN)
+        return c->has_accepted_hole;
+    return loss->kind == LOSS_UNCERTAIN_TAIL || cluster_is_uncommitted_hole(c, loss);
+}
+
 static void check_losses(struct scattered *s)
 {
     const struct metadata *m = cluster_newest_metadata(&s->run->cluster);
@@ -605,8 +613,7 @@ static void check_losses(struct scattered *s)
     for (size_t i = 0; i < count; i++) {
         const struct partition_meta *p;
         const struct topic_meta *topic = metadata_topic_by_group(m, losses[i]->raft_group_id, &p);
-        /* No replica can know that the lost tails had nothing of their own. */
-        if (topic != NULL && p->replica_count > 1 && losses[i]->kind != LOSS_UNCERTAIN_TAIL)
+        if (topic != NULL && p->replica_count > 1 && !is_undecidable(&s->run->cluster, losses[i]))
             history_fail(&s->run->history,
                          "%s/%u has a loss from index %" PRIu64 ", although each entry has an intact copy",
                          topic->name, p->index, losses[i]->first_index);

@@ -341,7 +341,8 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
         return;
     log->index = index;
     discard_tied(log);
-    if (recent_ids_kind_of(bytes, size) != ID_KINDS)
+    /* An empty entry replaces a lost one, which the operator accepts only if it was never committed. */
+    if (size == 0 || recent_ids_kind_of(bytes, size) != ID_KINDS)
         return;
     if (state_entry_decode(bytes, size, &entry) != 0)
         VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": malformed state entry", log->name, index);
