@@ -29,6 +29,7 @@ A message is SUBJECT|BODY|HEADERS. That of a consumer continues with |STREAM|CON
     ordered STREAM SUBJECT push|pull     collects messages with an ordered consumer, whose heartbeat is a second"""
 import collections
 import contextlib
+import functools
 import json
 import os
 import time
@@ -87,6 +88,8 @@ class FlotillaCluster(Cluster):
 class Connection(contextlib.AbstractContextManager):
     """connection(COMMAND, WORD...) returns the response's words, or raises Failure. A map is sent as JSON."""
 
+    may_lack_responder = False  # A NATS cluster confirms a consumer before all of its nodes know the subject for pull requests.
+
     def __init__(self, program, url, *login):
         self.program, self.name = program, "connection-%d" % next(numbers)
         self("connect", url, *login)
@@ -109,6 +112,8 @@ class Connection(contextlib.AbstractContextManager):
     def fetch(self, count):
         messages = []
         for _ in until_timeout(lambda: "fetched only %s" % messages):
-            messages += self.messages("fetch", count - len(messages))
+            pull = functools.partial(self.messages, "fetch", count - len(messages))
+            messages += eventually(pull) if self.may_lack_responder else pull()
+            self.may_lack_responder = False
             if len(messages) >= count:
                 return messages

@@ -6,7 +6,7 @@ import secrets
 import threading
 import time
 
-from driver import Connection, Message, eventually
+from driver import Connection, FlotillaCluster, Message, eventually
 from nats_server import NatsCluster
 from program import fails, numbers, same
 from secure import check
@@ -59,6 +59,7 @@ class Case(contextlib.ExitStack):
         js = self.connect(node)
         js("add-consumer", self.name, durable(name, **settings))
         js("bind", self.name, name)
+        js.may_lack_responder = not isinstance(self.cluster, FlotillaCluster)
         return js
 
     def await_counts(self, js, pending, ack_pending):
