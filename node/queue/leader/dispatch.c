@@ -640,6 +640,9 @@ void dispatch_messages(struct served_queue *q)
     }
     if (searches_find_stalled(q, may_lease(q)))
         holders_end_stalled(q, ERR_QUEUE_STATE_FULL);
+
+    /* This wait is short, and a poll or take that ended during it would report an empty queue. */
+    q->is_waiting |= holders_await_priorities(q);
 }
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting, bool is_stalled)

@@ -270,6 +270,37 @@ static void test_consumer_priority_holds_also_after_an_election(void **state)
     AWAIT(low->count == 6);
 }
 
+static void on_single_receive(void *data, int status)
+{
+    struct worker *w = data;
+    assert_int_equal(status, 0);
+    w->is_receiving = false;
+}
+
+/* A new leader first waits for the consumers with higher priorities. */
+static void test_receive_without_wait_finds_the_backlog_after_an_election(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    start(f.follower, CREDIT, 1, -1);
+    start(f.other_follower, transport, 1, 0);
+    publish(3);
+    local_nodes_stop_node(cluster, f.leader, false);
+
+    struct worker *w = &workers[f.leader];
+    w->is_receiving = true;
+    w->receive = (struct lease_receive){f.queue_id,
+                                        1,
+                                        SIZE_MAX,
+                                        .lease_ms = LEASE_MAX_MS,
+                                        .data = w,
+                                        .deliver = on_lease,
+                                        .done = on_single_receive};
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &w->receive), 0);
+    AWAIT(!w->is_receiving);
+    assert_int_equal(w->count, 1);
+}
+
 static void test_frozen_node_delays_a_message_by_one_offer(void **state)
 {
     (void)state;
@@ -441,6 +472,7 @@ int main(void)
         TEST(test_worker_keeps_its_turn_between_rare_messages),
         TEST(test_rate_is_shared_in_turn),
         TEST(test_consumer_priority_holds_also_after_an_election),
+        TEST(test_receive_without_wait_finds_the_backlog_after_an_election),
         TEST(test_frozen_node_delays_a_message_by_one_offer),
         TEST(test_zero_ttl_reaches_a_waiting_worker_and_no_later_one),
         TEST(test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker),
