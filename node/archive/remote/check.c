@@ -50,6 +50,7 @@ struct remote_check {
     uint64_t reported_sequence; /* That of the last damaged object. The walk fails at such a page too. */
     struct bucket_req request;
     size_t next_archive;
+    bool is_second_read; /* The first read of the object has returned the wrong content. */
     struct env_timer pause;
     struct parsing *parsing;
 };
@@ -119,6 +120,8 @@ static void parse(struct env_work *job)
     p->status = remote_object_verify(&p->part, p->content.data, p->content.size);
 }
 
+static void read_object(struct remote_check *c);
+
 static void on_parsed(struct env_work *job)
 {
     struct parsing *p = container_of(job, struct parsing, job);
@@ -130,6 +133,14 @@ static void on_parsed(struct env_work *job)
     if (c == NULL)
         return;
     c->parsing = NULL;
+
+    /* The repair of a wrong content overwrites the object, so one bad read must not cause it. */
+    if (status != 0 && !c->is_second_read) {
+        c->is_second_read = true;
+        c->next_archive--;
+        read_object(c);
+        return;
+    }
 
     struct error error;
     error_clear(&error);
@@ -261,6 +272,7 @@ static void on_walked(struct remote_walk *w, int status)
         remote_walk_next(w, on_walked);
     } else if (status == 0) {
         c->next_archive = 0;
+        c->is_second_read = false;
         read_object(c);
     } else if (c->reported_sequence == w->part.object.sequence && fetch_status_is_damage(status)) {
         remote_walk_next(w, on_walked);
