@@ -39,6 +39,10 @@ enum finding { FOUND_NOTHING, FOUND_SPARED, FOUND_PURGED, FOUND_LATER };
  * need not cover the open ranges, but a held message has never been ready. */
 static int64_t skip_unheld(struct served_queue *q, int64_t offset)
 {
+    const int64_t backlog_offset = queue_state_backlog_offset(q->state);
+    if (offset < backlog_offset && q->state->open.messages_in[MESSAGE_DELAYED] == 0)
+        return backlog_offset; /* Only open messages precede the backlog. */
+
     const struct range *open = range_set_from(&q->state->open, offset);
     if (open != NULL && open->first <= offset)
         return open->state == MESSAGE_DELAYED && open->deliveries == 0 ? offset : open->end;
