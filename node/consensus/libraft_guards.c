@@ -303,15 +303,18 @@ void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *res
  * the same index and term. Returns true if the term must be incremented at load.
  *
  * The log of a corrupt replica, or of one that is being filled, may end at a time when it was the only voter.
- * libraft would elect it inside raft_start, so the instance has no id until that call has returned. */
+ * libraft would elect it inside raft_start, so until that call has returned, the instance has an id that no
+ * member can have. libraft asserts that it is not 0. */
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration)
 {
     if (!guard_on(lr, GUARD_SINGLE_VOTER) || configuration_only_voter(configuration) != lr->raft.id)
         return false;
     count(lr, GUARD_SINGLE_VOTER);
-    if (repair_is_pending(lr->group) && !only_replica_continues(lr->group))
-        lr->raft.id = 0;
-    return lr->raft.id != 0;
+    if (!repair_is_pending(lr->group) || only_replica_continues(lr->group))
+        return true;
+
+    lr->raft.id = UINT64_MAX;
+    return false;
 }
 
 /* ---- G12: immediate retry ----

@@ -96,12 +96,26 @@ static void test_single_replica_continues_if_its_first_entry_is_lost(void **stat
     check_replica_serves();
 }
 
+/* A replica that is being filled has such a log if its Raft group began with one voter. */
+static void test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead(void **state)
+{
+    (void)state;
+    journal_put_wiped(cluster->nodes[0].journal, raft_group_id(replica()->group));
+    sim_run_for(simulated.sim, 10ull * MS);
+    simulated_kill(&simulated, 0);
+
+    simulated_start(&simulated, 0);
+    simulated_await_open(&simulated, 0);
+    assert_false(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_single_replica_keeps_the_entries_after_a_hole),
         TEST(test_single_replica_continues_if_its_first_entry_is_lost),
+        TEST(test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
