@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 /* The memory of an idle queue on its leader, rounded up. The test hostile/estimates measures both. */
-enum { ATTACHED_PARTITION_BYTES = 9 * 1024, TRANSIENT_QUEUE_BYTES = 12 * 1024 };
+enum { ATTACHED_PARTITION_BYTES = 9 * 1024, TRANSIENT_QUEUE_BYTES = 13 * 1024 };
 
 struct metadata;
 struct topic_meta;
