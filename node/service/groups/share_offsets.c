@@ -10,6 +10,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/creators.h"
+#include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -19,6 +20,7 @@ enum { STEP_TIMEOUT_MS = 10000, POSITIONS_BYTES_MAX = 16 << 20, END_QUERIES_MAX 
 
 struct job {
     struct group_req *req;
+    struct fair_hold memory; /* One request can start thousands of jobs. */
     /* Submits the next call on a queue. Returns false if there is none. */
     bool (*step)(struct job *job);
     int status; /* The result once `step` has returned false. */
@@ -52,6 +54,7 @@ static void advance(struct job *job, int status)
         status = ERR_GROUP_NOT_EMPTY;
     if (status == 0 && job->step(job))
         return;
+    fair_hold_close(&job->memory);
     job->done(req, status != 0 ? status : job->status);
     free(job);
 }
@@ -69,7 +72,11 @@ static void start_job(struct group_req *req, bool (*step)(struct job *job),
     job->session.is_internal = true;
     job->inspect.data = job->creation.data = job->change.data = job;
     job->inspect.timeout_ms = STEP_TIMEOUT_MS;
-    advance(job, 0);
+
+    const bool has_memory = session_take(req->session, POOL_CLIENT_STATE_BYTES, sizeof(*job), &job->memory);
+    if (!has_memory)
+        async_explain(&req->async, "%s", session_pool_message(req->session, POOL_CLIENT_STATE_BYTES));
+    advance(job, has_memory ? 0 : ERR_OVERLOADED);
 }
 
 static void next_topic(struct job *job)
