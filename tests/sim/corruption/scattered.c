@@ -232,6 +232,18 @@ static bool would_hide_loss(const struct file_damage *f)
            (is_index || strcmp(suffix, ".log") == 0);
 }
 
+/* Returns true if the damage may change the base offset of `first`, and thereby make the batch before it look
+ * spliced (disk-format.md). Recovery would discard that one too, which may be the last copy of its entry. */
+static bool would_discredit_predecessor(const struct stored_log *l, const struct file_damage *f,
+                                        const struct stored_run *first)
+{
+    enum { SECTOR_BYTES = 512, UNCHECKED_BYTES = 21 };
+    if (first == l->batches || first[-1].segment_index != first->segment_index ||
+        f->begin >= first->first.position + sizeof(int64_t))
+        return false;
+    return first[-1].first.position % SECTOR_BYTES > SECTOR_BYTES - UNCHECKED_BYTES;
+}
+
 static void mark_corrupted(const struct sim_node *host)
 {
     CLUSTER_FOR_EACH_NODE (n, host->cluster)
@@ -248,7 +260,8 @@ static bool try_damage(struct scattered *s, struct round *o, const struct victim
     if (count == 0 || f.kind == DAMAGE_KINDS)
         return false;
     const struct stored_run *first = draw_batch(s, l, count, &f), *last = first;
-    if (!find_affected(l, &f, &first, &last) || last >= l->batches + count || would_hide_loss(&f))
+    if (!find_affected(l, &f, &first, &last) || last >= l->batches + count || would_hide_loss(&f) ||
+        would_discredit_predecessor(l, &f, first))
         return false;
     struct damage d = {v->node,
                        o->raft_group_id,
