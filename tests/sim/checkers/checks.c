@@ -551,7 +551,8 @@ static int add_digest(void *data, const struct log_entry *entry)
 static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, uint64_t to, struct digests *d)
 {
     int rv = from > to ? 0 : log_load(raft_group_log(r->groups[i]), from, to, add_digest, d);
-    if (rv == ERR_CORRUPT && r->nodes[i]->first_core == r->corrupt_node) {
+    const bool is_corrupt = rv == ERR_CORRUPT || rv == ERR_CONFLICT; /* The load has found a new hole. */
+    if (is_corrupt && r->nodes[i]->first_core == r->corrupt_node) {
         counters_add(r->checks->history->counters, "corruption_found_by_final_check", 1);
         /* The entries before the corruption are still compared, except the last: a misdirected write can have
          * replaced its records, and recovery then discards it too ("Spliced batches" in disk-format.md). */
