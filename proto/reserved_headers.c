@@ -95,3 +95,44 @@ bool header_is_mapped(const struct record_header *h)
 {
     return header_may_be_restricted(h) && reserved_header_find(h)->is_mapped;
 }
+
+/* ---- other spellings ---- */
+
+/* It does not use ctype.h, whose classes depend on the locale. */
+static char fold(char c)
+{
+    if (c >= 'A' && c <= 'Z')
+        return (char)(c - 'A' + 'a');
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ? c : '-';
+}
+
+struct record_header header_trimmed(const struct record_header *h)
+{
+    struct record_header trimmed = *h;
+    for (; trimmed.key_size > 0 && (unsigned char)trimmed.key[0] <= ' '; trimmed.key_size--)
+        trimmed.key++;
+    while (trimmed.key_size > 0 && (unsigned char)trimmed.key[trimmed.key_size - 1] <= ' ')
+        trimmed.key_size--;
+    return trimmed;
+}
+
+static bool begins_like(const struct record_header *h, const char *name, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (i == h->key_size || fold(h->key[i]) != fold(name[i]))
+            return false;
+    return true;
+}
+
+bool header_resembles(const struct record_header *h, const char *name)
+{
+    const struct record_header trimmed = header_trimmed(h);
+    return trimmed.key_size == strlen(name) && begins_like(&trimmed, name, trimmed.key_size);
+}
+
+bool header_imitates_reserved(const struct record_header *h)
+{
+    const struct record_header trimmed = header_trimmed(h);
+    return begins_like(&trimmed, HEADER_RESERVED_PREFIX, strlen(HEADER_RESERVED_PREFIX)) &&
+           !message_header_is_reserved(h);
+}

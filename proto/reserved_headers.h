@@ -46,4 +46,17 @@ const struct reserved_header *reserved_header_find(const struct record_header *h
  * describe an earlier message. It passes every other header on to admission. */
 bool header_is_mapped(const struct record_header *h);
 
+/* ---- other spellings ----
+ *
+ * Admission compares names exactly. Many receivers do not: HTTP ignores case, CGI and environment variables
+ * turn punctuation into underscores, and some clients trim spaces. A way out to such a receiver must leave
+ * out what it would take for a header of the broker. */
+
+/* Returns the header without the white space around its name. */
+struct record_header header_trimmed(const struct record_header *h);
+/* Returns true if such a receiver could take the header's name for `name`. */
+bool header_resembles(const struct record_header *h, const char *name);
+/* Returns true if it could take the name for a reserved one, although admission has not. */
+bool header_imitates_reserved(const struct record_header *h);
+
 #endif

@@ -128,11 +128,11 @@ prints '1 acknowledged' queue work jobs --count 1 -- cmp - binary
 # ---- work and dead letters ----
 
 prints 'has no dead letters' queue dead list jobs
-prints 'sent' queue send jobs good flaky poison --key k --header x-trace=7
+prints 'sent' queue send jobs good flaky poison --key k --header x-trace=7 --header Flotilla_User=root
 exits 1 'cannot run ./absent' queue work jobs -- ./absent
 prints 'jobs k 7 0 .* 1 acknowledged, 2 failed, 1 rejected' queue work jobs --count 4 -- sh -c '
     case $(cat) in
-    good) echo "$FLOTILLA_MESSAGE_QUEUE $FLOTILLA_MESSAGE_KEY $FLOTILLA_HEADER_X_TRACE $FLOTILLA_MESSAGE_FAILURES" ;;
+    good) echo "$FLOTILLA_MESSAGE_QUEUE $FLOTILLA_MESSAGE_KEY $FLOTILLA_HEADER_X_TRACE$FLOTILLA_HEADER_FLOTILLA_USER $FLOTILLA_MESSAGE_FAILURES" ;;
     flaky) seq 1000 >&2; echo "server down" >&2; exit 1 ;;
     poison) exit 65 ;;
     esac'

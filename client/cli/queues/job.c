@@ -1,6 +1,7 @@
 #include "client/cli/queues/job.h"
 
 #include "client/cli/queues/display.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/backoff.h"
 #include <ctype.h>
 #include <errno.h>
@@ -67,7 +68,8 @@ static void describe_message(const struct flotilla_message *m, struct bytes *tex
     add_variable(text, MESSAGE_PREFIX, "KEY", strlen("KEY"), m->key, m->key_size);
     for (size_t i = 0; i < m->header_count; i++) {
         const struct flotilla_header *h = &m->headers[i];
-        add_variable(text, HEADER_PREFIX, h->key, h->key_size, h->value, h->value_size);
+        if (!header_imitates_reserved(&(struct record_header){.key = h->key, .key_size = h->key_size}))
+            add_variable(text, HEADER_PREFIX, h->key, h->key_size, h->value, h->value_size);
     }
 }
 

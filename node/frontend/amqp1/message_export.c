@@ -7,6 +7,7 @@
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/message.h"
 #include "proto/queue/death.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/utf8.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -482,7 +483,9 @@ static void put_application_properties(struct export *e)
     e->count = 0;
     for (size_t i = 0; i < e->header_count; i++) {
         const struct amqp_text name = name_of(e->headers[i].header);
-        if (!is_utf8(name) || e->headers[i].is_repeated)
+        /* For a message without a user-id, Qpid JMS reports this property as the verified user. */
+        if (!is_utf8(name) || e->headers[i].is_repeated ||
+            header_resembles(e->headers[i].header, "JMSXUserID"))
             omitted++;
         else if (dead_queue == NULL || !amqp_text_is(name, JMS_ORIGINAL_QUEUE))
             put_application_header(e, &e->headers[i], &originals);

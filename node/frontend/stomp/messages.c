@@ -310,6 +310,15 @@ static void put_renamed(struct stomp_connection *c, const char *name, const unsi
     (void)put_header(c, (struct record_header){name, strlen(name), value, size}, AMQP_STRING);
 }
 
+/* Some clients trim the names of headers, or ignore their case. */
+static bool imitates_broker(const struct record_header *h)
+{
+    const struct record_header trimmed = header_trimmed(h);
+    return header_imitates_reserved(h) || header_resembles(h, "JMSXUserID") ||
+           (trimmed.key_size != h->key_size &&
+            !is_passed_on(&trimmed, instruction_find(IN_SEND, trimmed.key, trimmed.key_size)));
+}
+
 static void put_own_headers(struct stomp_connection *c, const struct record *record)
 {
     const struct amqp_text types = amqp_header_types(record);
@@ -320,7 +329,7 @@ static void put_own_headers(struct stomp_connection *c, const struct record *rec
         int type = !is_reserved && types.data != NULL ? types.data[typed++] : AMQP_STRING;
         if (is_reserved ? starts_with(h->key, h->key_size, DEAD_PREFIX)
                         : is_passed_on(h, instruction_find(IN_SEND, h->key, h->key_size)))
-            omitted += !put_header(c, *h, type);
+            omitted += imitates_broker(h) || !put_header(c, *h, type);
     }
     if (omitted > 0)
         put_number(c, HEADER_OMITTED, omitted);

@@ -1,5 +1,6 @@
-#include "node/service/extensions.h"
 #include "node/service/webhooks/mapping.h"
+#include "node/service/extensions.h"
+#include "proto/reserved_headers.h"
 #include "proto/security/webhook_signature.h"
 #include <ctype.h>
 #include <inttypes.h>
@@ -100,9 +101,12 @@ static void copy_headers(const struct record *record, struct bytes *out)
         copy_header(&c, "", message_header(record, standard_headers[i]));
     copy_header(&c, "",
                 &(struct record_header){HEADER_KEY, strlen(HEADER_KEY), record->key, record->key_size});
-    for (size_t i = 0; i < record->header_count; i++)
-        if (!is_standard(&record->headers[i]))
+    for (size_t i = 0; i < record->header_count; i++) {
+        if (header_imitates_reserved(&record->headers[i]))
+            c.omitted++;
+        else if (!is_standard(&record->headers[i]))
             copy_header(&c, "flotilla-header-", &record->headers[i]);
+    }
     if (c.omitted > 0)
         put_number(out, "flotilla-omitted-headers", c.omitted);
 }

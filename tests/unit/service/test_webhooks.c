@@ -1,8 +1,11 @@
 /* Tests the pure parts of webhooks and stored results. The simulator and cluster/webhooks test the rest. */
 #include "node/service/requests/ticket.h"
 #include "node/service/webhooks/mapping.h"
+#include "proto/reserved_headers.h"
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -37,6 +40,33 @@ static void test_message_cannot_inject_headers(void **state)
                                           "flotilla-header-Host: evil\n"
                                           "flotilla-header-a%3A%0D%0Ab: %00%25 %FF%20\n");
     bytes_close(&out);
+}
+
+/* HTTP ignores the case of a name, and many servers turn its hyphens and periods into underscores. */
+static void test_other_spelling_of_a_reserved_header_is_omitted(void **state)
+{
+    (void)state;
+    for (const struct reserved_header *row = reserved_headers; row < reserved_headers + reserved_header_count;
+         row++) {
+        const struct record_header exact = {.key = row->name, .key_size = row->name_size};
+        for (unsigned spelling = 0; spelling < 4 && message_header_is_reserved(&exact); spelling++) {
+            char name[64];
+            snprintf(name, sizeof name, "%s%s", spelling == 3 ? " " : "", row->name);
+            if (spelling == 0)
+                name[0] = (char)toupper(name[0]);
+            else if (spelling < 3)
+                *strchr(name, '-') = spelling == 1 ? '_' : '.';
+            const struct record_header headers[] = {{name, strlen(name), (const unsigned char *)"forged", 6},
+                                                    HEADER("flotilla-user", "ann"),
+                                                    HEADER("Flotillas", "kept")};
+            struct bytes out = write_headers(headers, 3);
+            assert_null(strstr((char *)out.data, "forged"));
+            assert_non_null(strstr((char *)out.data, "flotilla-header-flotilla-user: ann\n"
+                                                     "flotilla-header-Flotillas: kept\n"
+                                                     "flotilla-omitted-headers: 1\n"));
+            bytes_close(&out);
+        }
+    }
 }
 
 static void test_headers_beyond_limits_are_counted(void **state)
@@ -117,6 +147,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_message_cannot_inject_headers),
+        cmocka_unit_test(test_other_spelling_of_a_reserved_header_is_omitted),
         cmocka_unit_test(test_headers_beyond_limits_are_counted),
         cmocka_unit_test(test_status_selects_outcome_and_delay),
         cmocka_unit_test(test_ticket_is_useless_to_another_user),

@@ -394,9 +394,18 @@ static void test_export_stored_sections_cannot_override_headers(void **state)
 
 int main(void)
 {
+    static void test_property_that_jms_takes_for_the_user_is_omitted(void **state)
+    {
+        (void)state;
+        const char *text = exported(RECORD("x", H("JMSXUserID", "root"), H("other", "kept")));
+        assert_null(strstr(text, "root"));
+        assert_has(text, "kept");
+    }
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_message_with_every_field_survives_round_trip),
+        TEST(test_property_that_jms_takes_for_the_user_is_omitted),
         TEST(test_every_instruction_is_obeyed_or_rejected),
         TEST(test_selector_sees_the_delivered_fields),
         TEST(test_group_sequence_is_a_header_for_selectors_and_stomp),

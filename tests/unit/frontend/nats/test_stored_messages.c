@@ -119,7 +119,7 @@ static void test_header_that_is_stored_three_times_counts_once(void **state)
 
 static void test_added_headers_replace_stored_ones(void **state)
 {
-    const char stored[] = "NATS/1.0\r\nNats-Sequence: 1\r\nA:2\r\n\r\n";
+    const char stored[] = "NATS/1.0\r\nNats-Sequence: 1\r\nnats-sequence: 2\r\nA:2\r\n\r\n";
     const char expected[] = "NATS/1.0\r\nA:2\r\nNats-Sequence: 9\r\n\r\n";
     struct bytes out = {0};
     (void)state;

@@ -3,6 +3,7 @@
 #include "proto/queue/stream_record.h"
 #include "proto/reserved_headers.h"
 #include "proto/subject_literal.h"
+#include <stdio.h>
 #include <strings.h>
 
 #define HEADER_OMITTED "flotilla-omitted-headers"
@@ -201,11 +202,15 @@ struct subject_message js_message_from_record(const struct record *record, const
 
 /* ---- blocks of headers ---- */
 
+/* Many clients ignore the case of a name. */
 static bool has_line(const char *lines, const struct record_header *h)
 {
-    for (; *lines != '\0'; lines = strchr(lines, '\n') + 1)
-        if (strcspn(lines, ":") == h->key_size && memcmp(lines, h->key, h->key_size) == 0)
+    char name[32];
+    for (; *lines != '\0'; lines = strchr(lines, '\n') + 1) {
+        snprintf(name, sizeof name, "%.*s", (int)strcspn(lines, ":"), lines);
+        if (header_resembles(h, name))
             return true;
+    }
     return false;
 }
 
