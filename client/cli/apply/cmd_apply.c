@@ -36,26 +36,32 @@ static void print_warnings(const json_t *result, json_t *printed)
 static int export_all(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool has_users = false, for_rabbitmq = false;
+    bool has_users = false, for_rabbitmq = false, is_partial = false;
     struct cli_option options[] = {
         {"users", 0, CLI_FLAG, &has_users, NULL, "also list the users, without their passwords", 0, 0},
         {"rabbitmq", 0, CLI_FLAG, &for_rabbitmq, NULL, "print RabbitMQ's definitions.json, without passwords",
          0, 0},
+        {"partial", 0, CLI_FLAG, &is_partial, NULL, "succeed even if the export omits something", 0, 0},
         CLI_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (status != CLI_OK)
         return status;
 
     json_t *result;
-    status = cli_end(
-        self, &s,
-        cli_call(&s, "exportDefinitions",
-                 json_pack("{sb sb sb}", "json", s.target.json, "users", has_users, "rabbitmq", for_rabbitmq),
-                 &result));
+    status = cli_end(self, &s,
+                     cli_call(&s, "exportDefinitions",
+                              json_pack("{sb sb sb sb}", "json", s.target.json, "users", has_users,
+                                        "rabbitmq", for_rabbitmq, "partial", true),
+                              &result));
     if (status != CLI_OK)
         return status;
 
     print_warnings(result, NULL);
+    if (!is_partial && !cli_member_is_true(result, "complete")) {
+        cli_error(self, "the export would be incomplete; use a login with more rights, or add --partial");
+        json_decref(result);
+        return CLI_FAILED;
+    }
     s.target.json |= for_rabbitmq;
     if (s.target.json)
         cli_print_json(json_loads(cli_member_text(result, "document"), 0, NULL));

@@ -76,9 +76,9 @@ export const Definitions = component(() => {
     target.value = '';
   });
   const exportAll = attempt(async () => {
-    const result = await request('GET', 'definitions');
+    const result = await request('GET', 'definitions?partial=true');
     warnings = result.warnings;
-    saveFile('flotilla.yaml', new Blob([result.document], { type: 'application/yaml' }));
+    saveFile(result.complete ? 'flotilla.yaml' : 'flotilla-incomplete.yaml', new Blob([result.document], { type: 'application/yaml' }));
   });
 
   function askToApply() {

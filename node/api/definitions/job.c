@@ -47,6 +47,16 @@ void apply_job_warn(struct apply_job *job, const char *text)
         json_array_append_new(job->warnings, value_of_text(text));
 }
 
+void apply_job_omit(struct apply_job *job, const char *text)
+{
+    job->omissions++;
+    if (api_boolean(job->call, "partial"))
+        apply_job_warn(job, text);
+    else
+        apply_job_fail(job, ERR_CONFLICT, "the export would be incomplete: %s; set partial to get the rest",
+                       text);
+}
+
 /* ---- memory ---- */
 
 /* Sets the allowance to what it has counted, plus as much of `spare_bytes` as the user's share has left. */

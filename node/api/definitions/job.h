@@ -50,6 +50,7 @@ struct apply_job {
     struct apply_plan plan;
     struct mistakes mistakes;
     json_t *mistake_list, *warnings;
+    size_t omissions;          /* Of an export; see apply_job_omit. */
     json_t *vhosts, *subjects; /* What remains to be read. */
     json_t *latest_versions;   /* By subject. */
     size_t node_count;         /* 0 if it is unknown. */
@@ -108,6 +109,9 @@ void apply_job_fail(struct apply_job *job, int error, const char *format, ...)
 /* Extends the allowance to what it has counted. Returns false if the job has failed, also for that reason. */
 bool apply_job_cover_memory(struct apply_job *job);
 void apply_job_warn(struct apply_job *job, const char *text);
+/* Reports that an export lacks something that its user would expect in it. That fails the call, unless it has
+ * the argument `partial`, with which the text becomes a warning. */
+void apply_job_omit(struct apply_job *job, const char *text);
 /* Adapts the plan's steps for ACLs to the permissions that exist after it. It follows the pruning. */
 void apply_job_plan_shared_rules(struct apply_job *job);
 /* Counts the memory that this will need for the document. */

@@ -441,13 +441,14 @@ static void write_export(struct apply_job *job)
         snprintf(warning, sizeof(warning),
                  "%s is omitted, because it has binary text or a repeated condition",
                  definition_title(d, title));
-        apply_job_warn(job, warning);
+        apply_job_omit(job, warning);
     }
     char *text = api_boolean(job->call, "rabbitmq")
                      ? rabbitmq_write(&job->current, api_string(job->call, "vhost", NULL),
                                       job->call->service->config->cluster_id, job->warnings)
                      : definitions_write(&job->current, api_boolean(job->call, "json"));
-    job->result = json_pack("{so sO}", "document", value_of_text(text), "warnings", job->warnings);
+    job->result = json_pack("{so sO sb}", "document", value_of_text(text), "warnings", job->warnings,
+                            "complete", job->omissions == 0);
     free(text);
 }
 

@@ -26,7 +26,7 @@ static void end_reading(struct apply_task *task, int error, const char *detail)
 {
     struct apply_job *job = task->job;
     if (job->is_export && error == ERR_SCHEMA_DENIED) {
-        apply_job_warn(job, definitions_format(&job->current, "the schemas are incomplete: %s", detail));
+        apply_job_omit(job, definitions_format(&job->current, "the schemas are incomplete: %s", detail));
         error = 0;
     }
     /* That error means that the subject was deleted after the listing. */

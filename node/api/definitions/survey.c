@@ -13,8 +13,10 @@
 #include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/policies.h"
+#include "node/service/schemas/registry.h"
 #include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
 #include "proto/queue/dependencies.h"
@@ -50,6 +52,33 @@ static struct definitions *set_for(struct apply_job *job, bool is_visible)
     if (!apply_job_cover_memory(job))
         return NULL;
     return is_visible ? &job->current : job->prunes ? &job->hidden : NULL;
+}
+
+/* A user who may monitor the cluster expects all of it in an export. Any other expects what its ACLs show. */
+static bool expects_everything(const struct apply_job *job)
+{
+    return authorize_permits(job->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
+/* Reports a definition that the user may not see. `vhost` is NULL for a topic or a schema. */
+static void note_hidden(struct apply_job *job, enum acl_resource resource, const char *vhost,
+                        const char *name)
+{
+    if (!job->is_export)
+        return;
+    const char *only = api_string(job->call, "vhost", NULL);
+    if (vhost != NULL ? only != NULL && strcmp(only, vhost) != 0 : api_boolean(job->call, "rabbitmq"))
+        return;
+    char text[DEFINITION_TEXT_SIZE + 2 * QUEUE_NAME_MAX];
+    if (vhost != NULL && denied_by_policy(job->session, ACL_DESCRIBE, resource, vhost, name))
+        snprintf(text, sizeof text, "%s \"%s\" in vhost \"%s\" is omitted, because its Policy hides it",
+                 acl_resource_name(resource), name, vhost);
+    else if (expects_everything(job))
+        snprintf(text, sizeof text, "at least one %s is omitted, because user %s may not describe it",
+                 acl_resource_name(resource), job->session->user);
+    else
+        return;
+    apply_job_omit(job, text);
 }
 
 static void add_text(struct definitions *set, struct definition *d, const char *name, const char *value)
@@ -128,6 +157,8 @@ static void read_topic(void *data, const struct topic_meta *topic)
     bool is_visible = view_visible_topic_by_id(job->session, topic->id) != NULL;
     struct definitions *set = set_for(job, is_visible);
     const struct queue_meta *stream = view_stream_of_topic(job->session, topic);
+    if (!is_visible && !topic->internal && !view_topic_is_implied(job->session, topic))
+        note_hidden(job, ACL_TOPIC, NULL, topic->name);
     if (topic->internal || set == NULL || (job->is_export && view_topic_is_implied(job->session, topic)))
         return;
     if (is_visible && is_wanted(job, KIND_TOPIC, DEFAULT_VHOST, topic->name) &&
@@ -286,7 +317,8 @@ static int read_access(struct apply_job *job)
     if (has_rules && rc == 0)
         mark_rules_of_permissions(job);
     if (job->is_export && rc == ERR_CLUSTER_DENIED)
-        apply_job_warn(job, "the ACLs are omitted, because they need the right to describe the cluster");
+        (expects_everything(job) ? apply_job_omit : apply_job_warn)(
+            job, "the ACLs are omitted, because they need the right to describe the cluster");
     if (job->is_export && (rc == ERR_CLUSTER_DENIED || rc == ERR_SECURITY_DISABLED))
         rc = 0;
     if (rc == 0 && has_users)
@@ -316,6 +348,10 @@ static void read_cluster(struct apply_task *task)
     }
     view_each_topic(&v.node, read_topic, job);
     view_each_vhost(&v.node, note_vhost, job->vhosts);
+    if (job->is_export && !expects_everything(job))
+        apply_job_warn(job, "the export has only the definitions that you may describe");
+    else if (job->is_export && !registry_shows_all_subjects(job->session))
+        note_hidden(job, ACL_SCHEMA, NULL, "");
     int rc = read_access(job);
     pace_charge(job->env, READ_COST * (job->current.count + job->hidden.count));
     apply_task_end(task, rc, NULL);
@@ -358,13 +394,17 @@ static void read_setting(struct survey *v, struct definitions *set, struct defin
 static void read_queue(void *data, const struct queue_meta *q)
 {
     struct survey *v = data;
-    struct definitions *set = set_for(v->job, view_queue(v->job->session, q->id) != NULL);
+    const bool is_visible = view_queue(v->job->session, q->id) != NULL;
+    const bool is_temporary = q->storage == QUEUE_TRANSIENT || definition_name_is_reserved(q->name);
+    struct definitions *set = set_for(v->job, is_visible);
+    if (!is_visible && !is_temporary)
+        note_hidden(v->job, ACL_QUEUE, q->vhost, q->name);
     if (set == NULL)
         return;
     struct definition *d = definitions_add(set, KIND_QUEUE, q->vhost, q->name, 0);
     d->queue_id = q->id;
     d->amqp.declaration = definitions_copy_bytes(set, q->declaration.data, q->declaration.size);
-    d->is_temporary = q->storage == QUEUE_TRANSIENT || definition_name_is_reserved(q->name);
+    d->is_temporary = is_temporary;
     d->has_default_replicas = true;
     managed_add_properties(set, d, &q->management);
     /* A document could not create a queue with a setting that has lost its effect, and needs none that is
@@ -393,7 +433,10 @@ static void read_queue(void *data, const struct queue_meta *q)
 static void read_exchange(void *data, const struct exchange_meta *e)
 {
     struct survey *v = data;
-    struct definitions *set = set_for(v->job, view_exchange(v->job->session, v->vhost, e->name) != NULL);
+    const bool is_visible = view_exchange(v->job->session, v->vhost, e->name) != NULL;
+    struct definitions *set = set_for(v->job, is_visible);
+    if (!is_visible && !definition_name_is_reserved(e->name))
+        note_hidden(v->job, ACL_EXCHANGE, v->vhost, e->name);
     if (set == NULL)
         return;
     struct definition *d = definitions_add(set, KIND_EXCHANGE, v->vhost, e->name, 0);

@@ -186,3 +186,15 @@ int schema_op_list_versions(struct schema_op *op)
             schema_op_add(op, op->request.subject, v, false);
     return 0;
 }
+
+bool registry_shows_all_subjects(const struct session *session)
+{
+    const struct metadata *m = view_metadata(session->service);
+    for (size_t i = 0; i < metadata_schema_subject_count(m); i++) {
+        const struct schema_subject *subject = metadata_schema_subject_at(m, i);
+        if (schema_subject_latest(subject, false) != NULL &&
+            !authorize_permits(session, ACL_DESCRIBE, ACL_SCHEMA, subject->name))
+            return false;
+    }
+    return true;
+}

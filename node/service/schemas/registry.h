@@ -149,4 +149,7 @@ struct registry *registry_create(struct service *s);
 void registry_stop(struct registry *registry, void (*stopped)(void *data), void *data);
 void registry_destroy(struct registry *registry);
 
+/* Returns false if REGISTRY_LIST_SUBJECTS omits a subject for the session. */
+bool registry_shows_all_subjects(const struct session *session);
+
 #endif
