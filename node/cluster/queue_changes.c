@@ -3,8 +3,8 @@
 #include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
 #include "node/cluster/catch_up.h"
-#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/log/metadata_log.h"
+#include "node/cluster/metadata/management_record.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/operations/queue_batches.h"
@@ -19,6 +19,11 @@
 static ProtobufCBinaryData binary(const void *data, size_t size)
 {
     return (ProtobufCBinaryData){size, (uint8_t *)data};
+}
+
+static uint64_t creator_of(const struct cluster_op *op)
+{
+    return user_tag(op->requester);
 }
 
 /* ---- queues ---- */
@@ -56,6 +61,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     record.n_settings = spec->setting_count;
     mark_chosen(record.settings, record.n_settings, spec->chosen);
     record.has_default_deadline = true;
+    record.charged_to = spec->charged_to;
     record.management = management_encode(&spec->management);
     if (spec->user != NULL)
         record.user = (char *)spec->user;
@@ -73,7 +79,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
     struct queue_settings settings;
     create.queue = &record;
-    create.has_share = op->requester != NULL;
+    create.has_share = op->requester != NULL || spec->charged_to != 0;
     if (queue_settings_parse(&settings, spec->settings, spec->setting_count, NULL) == 0 &&
         settings.topic == NULL && !settings.is_stream && spec->owner.node_id == 0) {
         create.partitions = settings.partitions;
@@ -146,12 +152,12 @@ void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t q
     add_cleanup(c, op, METADATA_COMMAND(DELETE_QUEUE, .delete_queue = queue_id), cause_version, cb);
 }
 
-void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group, uint64_t creator,
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
 {
     Flotilla__GroupSettingsRecord alter = FLOTILLA__GROUP_SETTINGS_RECORD__INIT;
     alter.group = (char *)group;
-    alter.creator = creator;
+    alter.creator = creator_of(op);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
     cluster_submit(c, op, METADATA_COMMAND(ALTER_GROUP, .alter_group = &alter), cb);
@@ -250,11 +256,6 @@ void queue_changes_step(struct cluster *c)
 }
 
 /* ---- exchanges and bindings ---- */
-
-static uint64_t creator_of(const struct cluster_op *op)
-{
-    return op->requester != NULL ? user_tag(op->requester) : 0;
-}
 
 void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
                              void (*cb)(struct cluster_op *op))

@@ -27,6 +27,7 @@ struct queue_spec {
     uint32_t unsubscribed_partitions;   /* See struct queue_meta. */
     const struct binding_meta *binding; /* Is added atomically with the queue. May be NULL. */
     uint64_t chosen;                    /* See proto/queue/dependencies.h. */
+    uint64_t charged_to;                /* The account whose shares apply if there is no requester, or 0. */
 };
 
 /* Fails with ERR_EXISTS if the name is taken. Then, and after a success, op->queue_id is the id of the queue
@@ -48,7 +49,7 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
 void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                             uint64_t cause_version, void (*cb)(struct cluster_op *op));
 /* Changes the stored settings of a share group. */
-void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group, uint64_t creator,
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process, like cluster_clean_up_queue. */

@@ -65,6 +65,7 @@ static void create_dead_letter_queue(struct runtime_request *r, const struct que
     const struct queue_spec spec = {.vhost = source->vhost,
                                     .name = name,
                                     .user = source->user,
+                                    .charged_to = source->charged_to,
                                     .settings = settings,
                                     .setting_count = source->settings.replicas != 0 ? 2 : 1};
     cluster_create_queue(r->runtime->cluster, &r->op, &spec, on_done);

@@ -1,13 +1,17 @@
-/* Checks and evaluates policies directly on their JSON; see access_policy.h. */
+/* Checks policies, and compiles them; see access_policy.h. */
 #include "node/security/access_policy.h"
+#include "proto/bytes.h"
+#include "proto/queue/pattern.h"
+#include "proto/util/memory.h"
 #include "schema/json_text.h"
-#include <ctype.h>
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { ARN_PARTS = 6, REDRIVE_SOURCES_MAX = 10 };
+enum { NAME_COST = 200, GLOB_BYTE_COST = 5 }; /* In nanoseconds. */
 
 /* Other protocols have rights and no actions, so a statement can deny only entire rights. */
 struct action {
@@ -57,9 +61,30 @@ static const struct action topic_actions[] = {
     {0},
 };
 
-static const struct action *actions_of(const struct access_policy *policy)
+/* The names that the patterns of one policy are matched with. */
+struct reading {
+    const struct access_policy *policy;
+    const struct action *actions;
+    bool has_variables;
+    struct pattern_name arn, sqs, sns, resource;
+    struct pattern_name action_names[sizeof queue_actions / sizeof queue_actions[0]];
+};
+_Static_assert(sizeof topic_actions <= sizeof queue_actions, "action_names must fit both tables");
+
+/* The caller frees the result. */
+static struct reading *reading_create(const struct access_policy *policy)
 {
-    return policy->kind == ACCESS_POLICY_QUEUE ? queue_actions : topic_actions;
+    struct reading *r = memory_alloc(sizeof *r);
+    r->policy = policy;
+    r->has_variables = strstr(policy->text, "${") != NULL;
+    r->actions = policy->kind == ACCESS_POLICY_QUEUE ? queue_actions : topic_actions;
+    pattern_name_init(&r->arn, "arn");
+    pattern_name_init(&r->sqs, "sqs");
+    pattern_name_init(&r->sns, "sns");
+    pattern_name_init(&r->resource, policy->name);
+    for (size_t i = 0; r->actions[i].name != NULL; i++)
+        pattern_name_init(&r->action_names[i], r->actions[i].name);
+    return r;
 }
 
 __attribute__((format(printf, 2, 3))) static bool reject(struct error *error, const char *format, ...)
@@ -107,53 +132,105 @@ static bool has_text(json_t *values, const char *text)
     return false;
 }
 
-/* Matches the wildcards * and ?. Returning only to the last star keeps the time quadratic in the text. */
-static bool matches(const char *pattern, size_t size, const char *text, bool ignores_case)
-{
-    const char *end = pattern + size, *after_star = NULL, *retry = NULL;
-    while (*text != '\0') {
-        if (pattern < end && *pattern == '*') {
-            after_star = ++pattern;
-            retry = text;
-        } else if (pattern < end &&
-                   (*pattern == '?' || *pattern == *text ||
-                    (ignores_case && tolower((unsigned char)*pattern) == tolower((unsigned char)*text)))) {
-            pattern++;
-            text++;
-        } else if (after_star != NULL) {
-            pattern = after_star;
-            text = ++retry;
-        } else {
-            return false;
-        }
-    }
-    while (pattern < end && *pattern == '*')
-        pattern++;
-    return pattern == end;
-}
-
-/* An ARN has the form arn:PARTITION:SERVICE:REGION:ACCOUNT:NAME, and a star at its end covers missing parts.
- */
-static bool arn_matches(const char *arn, const char *service, const char *name)
+/* Returns the glob for the names that an ARN covers in a service, or NULL if it covers none. An ARN has the
+ * form arn:PARTITION:SERVICE:REGION:ACCOUNT:NAME, and a star at its end covers missing parts. */
+static const char *names_of_arn(const struct reading *r, const char *arn, const struct pattern_name *service)
 {
     for (unsigned part = 0; part < ARN_PARTS - 1; part++) {
         size_t size = strcspn(arn, ":");
-        if ((part == 0 && !matches(arn, size, "arn", false)) ||
-            (part == 2 && !matches(arn, size, service, false)))
-            return false;
+        if ((part == 0 && !pattern_glob_matches(arn, size, &r->arn, false)) ||
+            (part == 2 && !pattern_glob_matches(arn, size, service, false)))
+            return NULL;
         if (arn[size] == '\0')
-            return size > 0 && arn[size - 1] == '*';
+            return size > 0 && arn[size - 1] == '*' ? "*" : NULL;
         arn += size + 1;
     }
-    return matches(arn, strlen(arn), name, false);
+    return arn;
 }
 
-static bool has_arn(json_t *arns, const char *service, const char *name)
+static bool names_resource(const struct reading *r, json_t *arns)
 {
-    for (size_t i = 0; i < count_of(arns); i++)
-        if (arn_matches(text_at(arns, i), service, name))
+    for (size_t i = 0; i < count_of(arns); i++) {
+        const char *glob =
+            names_of_arn(r, text_at(arns, i), r->policy->kind == ACCESS_POLICY_QUEUE ? &r->sqs : &r->sns);
+        if (glob != NULL && pattern_glob_matches(glob, strlen(glob), &r->resource, false))
             return true;
+    }
     return false;
+}
+
+/* ---- the compiled form ---- */
+
+/* The statements that depend on the source of a message are a sequence of these codes. A statement has any
+ * number of conditions, and applies if all of them hold. */
+enum source_code {
+    SOURCE_GLOB,    /* The glob and a zero follow. */
+    SOURCE_MATCHED, /* Ends a condition, which holds if one of its globs matches. */
+    SOURCE_UNMATCHED,
+    SOURCE_ALLOWED, /* Ends a statement. */
+    SOURCE_DENIED,
+};
+
+struct policy_rules {
+    uint32_t denied[2]; /* To a client, by aws:SecureTransport. */
+    bool needs_allow;   /* A source is admitted only if a statement allows it. */
+    struct bytes sources;
+};
+
+static void add_source_condition(const struct reading *r, struct bytes *sources, json_t *arns,
+                                 const struct pattern_name *service, bool is_negated)
+{
+    for (size_t i = 0; i < count_of(arns); i++) {
+        const char *glob = names_of_arn(r, text_at(arns, i), service);
+        if (glob == NULL)
+            continue;
+        bytes_put_u8(sources, SOURCE_GLOB);
+        bytes_append(sources, glob, strlen(glob) + 1);
+    }
+    bytes_put_u8(sources, is_negated ? SOURCE_UNMATCHED : SOURCE_MATCHED);
+}
+
+uint32_t policy_rules_denied(const struct policy_rules *rules, bool is_encrypted)
+{
+    return rules != NULL ? rules->denied[is_encrypted] : 0;
+}
+
+uint64_t policy_rules_cost(const struct policy_rules *rules)
+{
+    return rules != NULL && rules->sources.size > 0 ? NAME_COST + GLOB_BYTE_COST * rules->sources.size : 0;
+}
+
+bool policy_rules_admit(const struct policy_rules *rules, const char *source)
+{
+    if (rules == NULL || rules->sources.size == 0)
+        return rules == NULL || !rules->needs_allow;
+    struct pattern_name name;
+    pattern_name_init(&name, source);
+    bool is_allowed = !rules->needs_allow, applies = true, has_match = false;
+    for (const char *at = (const char *)rules->sources.data, *end = at + rules->sources.size; at < end;) {
+        const enum source_code code = (enum source_code) * at++;
+        if (code == SOURCE_GLOB) {
+            const size_t size = strlen(at);
+            has_match = has_match || pattern_glob_matches(at, size, &name, false);
+            at += size + 1;
+        } else if (code == SOURCE_MATCHED || code == SOURCE_UNMATCHED) {
+            applies &= has_match == (code == SOURCE_MATCHED);
+            has_match = false;
+        } else if (code == SOURCE_DENIED && applies) {
+            return false;
+        } else {
+            is_allowed |= applies;
+            applies = true;
+        }
+    }
+    return is_allowed;
+}
+
+void policy_rules_destroy(struct policy_rules *rules)
+{
+    if (rules != NULL)
+        bytes_close(&rules->sources);
+    free(rules);
 }
 
 /* ---- conditions ---- */
@@ -205,31 +282,46 @@ static bool is_evaluated(struct comparison c, enum condition_key key)
                                  : key != KEY_OTHER && c.kind == COMPARE_BOOL;
 }
 
-static bool holds(struct comparison c, enum condition_key key, json_t *values,
-                  const struct access_policy_caller *caller)
+enum caller { PLAINTEXT_CLIENT, ENCRYPTED_CLIENT, SNS_TOPIC, CALLERS };
+
+/* For an SNS topic, a comparison of its ARN is left to policy_rules_admit. */
+static bool may_hold(struct comparison c, enum condition_key key, json_t *values, enum caller caller)
 {
-    bool is_topic = caller->source_topic != NULL;
+    const bool is_topic = caller == SNS_TOPIC;
     if (c.kind == COMPARE_BOOL)
-        return has_text(values, (key == KEY_IS_SERVICE ? is_topic : caller->is_encrypted) ? "true" : "false");
+        return has_text(values,
+                        (key == KEY_IS_SERVICE ? is_topic : caller != PLAINTEXT_CLIENT) ? "true" : "false");
     if (c.kind == COMPARE_NULL)
         return has_text(values, is_topic ? "false" : "true");
-    return is_topic ? has_arn(values, "sns", caller->source_topic) != c.is_negated : c.if_absent;
+    return is_topic || c.if_absent;
 }
 
-/* The conditions that are not evaluated name an account, and a cluster is every account. */
-static bool conditions_hold(json_t *statement, const struct access_policy_caller *caller, bool *names_source)
+struct conditions {
+    bool may_hold[CALLERS];
+    bool name_source;
+};
+
+/* Adds the comparisons of aws:SourceArn to `sources`. The conditions that are not evaluated name an account,
+ * and a cluster is every account. */
+static struct conditions compile_conditions(const struct reading *r, json_t *statement, struct bytes *sources)
 {
     const char *operation, *name;
     json_t *tests, *values;
-    bool all_hold = true;
+    struct conditions result = {.may_hold = {true, true, true}};
     json_object_foreach (json_object_get(statement, "Condition"), operation, tests) {
-        struct comparison c = comparison_of(operation);
+        const struct comparison c = comparison_of(operation);
         json_object_foreach (tests, name, values) {
-            *names_source |= key_of(name) == KEY_SOURCE_ARN;
-            all_hold &= !is_evaluated(c, key_of(name)) || holds(c, key_of(name), values, caller);
+            const enum condition_key key = key_of(name);
+            result.name_source |= key == KEY_SOURCE_ARN;
+            if (!is_evaluated(c, key))
+                continue;
+            for (enum caller caller = 0; caller < CALLERS; caller++)
+                result.may_hold[caller] &= may_hold(c, key, values, caller);
+            if (c.kind == COMPARE_ARN)
+                add_source_condition(r, sources, values, &r->sns, c.is_negated);
         }
     }
-    return all_hold;
+    return result;
 }
 
 /* ---- statements ---- */
@@ -245,56 +337,68 @@ static bool is_for_everyone(json_t *statement)
     return has_text(principal, "*") || has_text(json_object_get(principal, "AWS"), "*");
 }
 
-static bool action_matches(const char *pattern, const struct action *action)
+static bool action_matches(const struct reading *r, const char *glob, const struct action *action)
 {
-    return matches(pattern, strlen(pattern), action->name, true);
+    return pattern_glob_matches(glob, strlen(glob), &r->action_names[action - r->actions], true);
 }
 
-static bool covers(json_t *statement, const struct action *action)
+static bool covers(const struct reading *r, json_t *statement, const struct action *action)
 {
     json_t *excluded = json_object_get(statement, "NotAction");
     json_t *patterns = excluded != NULL ? excluded : json_object_get(statement, "Action");
     bool is_named = false;
     for (size_t i = 0; i < count_of(patterns) && !is_named; i++)
-        is_named = action_matches(text_at(patterns, i), action);
+        is_named = action_matches(r, text_at(patterns, i), action);
     return is_named == (excluded == NULL);
 }
 
-/* Returns the rights on the policy's resource of which the statement covers an action. */
-static uint32_t rights_of(const struct access_policy *policy, json_t *statement)
+/* Returns the rights on the policy's resource of which the statement covers an action. Of an Allow, only the
+ * right to write matters. */
+static uint32_t rights_of(const struct reading *r, json_t *statement)
 {
     json_t *resources = json_object_get(statement, "Resource");
+    const bool denies = is_denial(statement);
     uint32_t rights = 0;
-    if (resources != NULL &&
-        !has_arn(resources, policy->kind == ACCESS_POLICY_QUEUE ? "sqs" : "sns", policy->name))
+    if (resources != NULL && !names_resource(r, resources))
         return 0;
-    for (const struct action *a = actions_of(policy); a->name != NULL; a++)
-        if (covers(statement, a))
+    for (const struct action *a = r->actions; a->name != NULL; a++)
+        if ((denies || a->right == ACL_WRITE) && covers(r, statement, a))
             rights |= 1u << a->right | (strcmp(a->name, "sns:Receive") == 0 ? ACCESS_POLICY_RECEIVE : 0);
     return rights;
 }
 
-uint32_t access_policy_denied(const struct access_policy *policy, const struct access_policy_caller *caller)
+static void compile_statement(const struct reading *r, json_t *statement, struct policy_rules *rules)
 {
-    json_t *document = policy->text != NULL ? json_loads(policy->text, 0, NULL) : NULL;
-    json_t *statements = json_object_get(document, "Statement");
-    uint32_t denied = 0;
-    bool selects_sources = false, is_selected = false;
-    for (size_t i = 0; i < count_of(statements); i++) {
-        json_t *s = item_at(statements, i);
-        uint32_t rights = rights_of(policy, s);
-        bool names_source = false, applies = conditions_hold(s, caller, &names_source);
-        if (is_denial(s)) {
-            denied |= applies ? rights : 0;
-        } else if (rights & 1u << ACL_WRITE) {
-            json_t *services = json_object_get(json_object_get(s, "Principal"), "Service");
-            selects_sources |= names_source;
-            is_selected |= applies && (is_for_everyone(s) || has_text(services, "sns.amazonaws.com"));
-        }
-    }
+    const size_t start = rules->sources.size;
+    const uint32_t rights = rights_of(r, statement);
+    const struct conditions conditions = compile_conditions(r, statement, &rules->sources);
+    const bool denies = is_denial(statement), covers_sending = (rights & 1u << ACL_WRITE) != 0;
+    for (enum caller client = PLAINTEXT_CLIENT; denies && client <= ENCRYPTED_CLIENT; client++)
+        rules->denied[client == ENCRYPTED_CLIENT] |= conditions.may_hold[client] ? rights : 0;
+
+    /* A topic may not send to a queue whose policy allows only other sources to. */
+    rules->needs_allow |= !denies && covers_sending && conditions.name_source;
+    json_t *services = json_object_get(json_object_get(statement, "Principal"), "Service");
+    if (covers_sending && conditions.may_hold[SNS_TOPIC] &&
+        (denies || is_for_everyone(statement) || has_text(services, "sns.amazonaws.com")))
+        bytes_put_u8(&rules->sources, denies ? SOURCE_DENIED : SOURCE_ALLOWED);
+    else
+        rules->sources.size = start;
+}
+
+struct policy_rules *access_policy_compile(const struct access_policy *policy)
+{
+    if (policy->text == NULL)
+        return NULL;
+    struct policy_rules *rules = memory_zalloc(sizeof *rules);
+    struct reading *r = reading_create(policy);
+    json_t *document = json_loads(policy->text, 0, NULL),
+           *statements = json_object_get(document, "Statement");
+    for (size_t i = 0; i < count_of(statements); i++)
+        compile_statement(r, item_at(statements, i), rules);
     json_decref(document);
-    return caller->source_topic != NULL && selects_sources && !is_selected ? denied | 1u << ACL_WRITE
-                                                                           : denied;
+    free(r);
+    return rules;
 }
 
 /* ---- checking ---- */
@@ -307,7 +411,7 @@ static bool is_text_list(json_t *values)
     return count_of(values) > 0;
 }
 
-/* In AWS, a star in a shorter pattern can span several parts, which arn_matches supports only at the end. */
+/* In AWS, a star in a shorter pattern can span several parts, which names_of_arn supports only at the end. */
 static bool check_arns(json_t *arns, struct error *error)
 {
     for (size_t i = 0; i < count_of(arns); i++) {
@@ -361,31 +465,31 @@ static bool check_conditions(json_t *statement, struct error *error)
     return true;
 }
 
-static bool check_denial(const struct access_policy *policy, json_t *statement, struct error *error)
+static bool check_denial(const struct reading *r, json_t *statement, struct error *error)
 {
     if (!is_for_everyone(statement) || json_object_get(statement, "NotPrincipal") != NULL)
         return reject(error, "a Deny needs the Principal \"*\"; deny rights to users with `flotilla acl`");
-    if (json_object_get(statement, "NotResource") != NULL || strstr(policy->text, "${") != NULL)
+    if (json_object_get(statement, "NotResource") != NULL || r->has_variables)
         return reject(error, "a Deny cannot be enforced with NotResource or variables");
     if (!check_arns(json_object_get(statement, "Resource"), error))
         return false;
     json_t *patterns = json_object_get(statement, "Action");
     for (size_t i = 0; i < count_of(patterns); i++) {
-        const struct action *a = actions_of(policy);
-        while (a->name != NULL && !action_matches(text_at(patterns, i), a))
+        const struct action *a = r->actions;
+        while (a->name != NULL && !action_matches(r, text_at(patterns, i), a))
             a++;
         if (a->name == NULL)
             return reject(error, "the action %.64s cannot be denied", text_at(patterns, i));
     }
-    uint32_t rights = rights_of(policy, statement);
-    for (const struct action *a = actions_of(policy); a->name != NULL; a++)
-        if ((rights & 1u << a->right) && !a->is_implied && !covers(statement, a))
+    uint32_t rights = rights_of(r, statement);
+    for (const struct action *a = r->actions; a->name != NULL; a++)
+        if ((rights & 1u << a->right) && !a->is_implied && !covers(r, statement, a))
             return reject(error, "a Deny takes away the whole right to %s, so it must also name %s",
                           acl_operation_name(a->right), a->name);
     return true;
 }
 
-static bool check_statement(const struct access_policy *policy, json_t *statement, struct error *error)
+static bool check_statement(const struct reading *r, json_t *statement, struct error *error)
 {
     static const char *const members[] = {"Sid",       "Effect",   "Principal",   "NotPrincipal", "Action",
                                           "NotAction", "Resource", "NotResource", "Condition",    NULL};
@@ -404,8 +508,7 @@ static bool check_statement(const struct access_policy *policy, json_t *statemen
         return reject(error, "a statement needs the Effect Allow or Deny");
     if ((json_object_get(statement, "Action") == NULL) == (json_object_get(statement, "NotAction") == NULL))
         return reject(error, "a statement needs either Action or NotAction");
-    return check_conditions(statement, error) &&
-           (!is_denial(statement) || check_denial(policy, statement, error));
+    return check_conditions(statement, error) && (!is_denial(statement) || check_denial(r, statement, error));
 }
 
 bool access_policy_check(const struct access_policy *policy, struct error *error)
@@ -416,10 +519,12 @@ bool access_policy_check(const struct access_policy *policy, struct error *error
         return reject(error, "a policy may have at most %d bytes", ACCESS_POLICY_BYTES_MAX);
     json_t *document = json_loads(policy->text, JSON_REJECT_DUPLICATES, NULL);
     json_t *statements = json_object_get(document, "Statement");
+    struct reading *r = reading_create(policy);
     bool is_valid = statements != NULL || reject(error, "it must be a JSON object with a Statement");
     for (size_t i = 0; is_valid && i < count_of(statements); i++)
-        is_valid = check_statement(policy, item_at(statements, i), error);
+        is_valid = check_statement(r, item_at(statements, i), error);
     json_decref(document);
+    free(r);
     return is_valid;
 }
 
@@ -444,13 +549,19 @@ bool redrive_policy_check(const char *text, struct error *error)
                   REDRIVE_SOURCES_MAX);
 }
 
-bool redrive_policy_allows(const char *text, const char *source)
+struct policy_rules *redrive_policy_compile(const char *text)
 {
-    json_t *policy = text != NULL ? json_loads(text, 0, NULL) : NULL;
-    json_t *permission = json_object_get(policy, "redrivePermission");
-    bool is_allowed = has_text(permission, "byQueue")
-                          ? has_arn(json_object_get(policy, "sourceQueueArns"), "sqs", source)
-                          : !has_text(permission, "denyAll");
+    if (text == NULL)
+        return NULL;
+    struct policy_rules *rules = memory_zalloc(sizeof *rules);
+    json_t *policy = json_loads(text, 0, NULL), *permission = json_object_get(policy, "redrivePermission");
+    rules->needs_allow = has_text(permission, "byQueue") || has_text(permission, "denyAll");
+    if (has_text(permission, "byQueue")) {
+        struct reading *r = reading_create(&(struct access_policy){ACCESS_POLICY_QUEUE, "", text});
+        add_source_condition(r, &rules->sources, json_object_get(policy, "sourceQueueArns"), &r->sqs, false);
+        bytes_put_u8(&rules->sources, SOURCE_ALLOWED);
+        free(r);
+    }
     json_decref(policy);
-    return is_allowed;
+    return rules;
 }

@@ -55,6 +55,11 @@ uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin)
     return left - left / 4;
 }
 
+bool fair_holding_is_large(uint64_t held, uint64_t capacity)
+{
+    return held > 0 && held >= capacity / RESERVE_DIVISOR;
+}
+
 uint64_t fair_pool_capacity(const struct fair_pool *pool)
 {
     return pool->limit == LIMIT_IDS ? pool->capacity

@@ -50,6 +50,9 @@ struct fair_hold {
 /* Returns the most that a user may hold while the others hold `others`. It is rounded up, so that small pools
  * stay usable. The last sixteenth of the capacity is reserved for administrators. */
 uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin);
+/* Returns true if a rejected user holds enough to be named as the cause. A user with less is a victim of
+ * those who have filled the table. */
+bool fair_holding_is_large(uint64_t held, uint64_t capacity);
 
 /* The pool reports its usage and denials as those of `limit`, and has its value. A pool that several loops
  * use passes LIMIT_IDS, and sets `capacity` itself. `metrics` may be NULL. */

@@ -3,7 +3,6 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
-#include "node/service/queue_protection.h"
 #include "node/service/service.h"
 #include "node/session/author.h"
 #include "node/session/policy_access.h"
@@ -173,32 +172,29 @@ static bool permitted_as_owner(const struct session *session, enum acl_operation
            permits_owner(session, operation, q);
 }
 
-static struct access_policy policy_of(const struct service *s, enum acl_resource resource, const char *vhost,
-                                      const char *name)
+static const struct policy_rules *rules_of(const struct service *s, enum acl_resource resource,
+                                           const char *vhost, const char *name)
 {
     const struct metadata *m = cluster_metadata(s->cluster);
     if (resource == ACL_QUEUE) {
         const struct queue_meta *q = metadata_queue(m, vhost, name);
-        return q != NULL ? queue_access_policy(q) : (struct access_policy){0};
+        return q != NULL ? q->access_rules : NULL;
     }
     const struct exchange_meta *e = metadata_exchange(m, vhost, name);
-    return (struct access_policy){ACCESS_POLICY_TOPIC, name,
-                                  e != NULL ? queue_setting_value(e->set, e->set_count, SETTING_ACCESS_POLICY)
-                                            : NULL};
+    return e != NULL ? e->access_rules : NULL;
 }
 
 static bool permitted_by_policy(const struct session *session, enum acl_operation operation,
                                 enum acl_resource resource, const char *vhost, const char *name)
 {
-    const struct access_policy policy = policy_of(session->service, resource, vhost, name);
-    return policy_permits(session, &policy, operation);
+    return policy_permits(session, rules_of(session->service, resource, vhost, name), operation, resource,
+                          vhost, name);
 }
 
 bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
                           enum acl_operation operation)
 {
-    const struct access_policy policy = queue_access_policy(q);
-    return policy_permits(session, &policy, operation);
+    return policy_permits(session, q->access_rules, operation, ACL_QUEUE, q->vhost, q->name);
 }
 
 bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
@@ -207,23 +203,16 @@ bool topic_policy_permits(const struct session *session, const char *vhost, cons
     return permitted_by_policy(session, operation, ACL_EXCHANGE, vhost, topic);
 }
 
-bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic)
-{
-    const struct access_policy policy = queue_access_policy(q);
-    return policy_admits_topic(&s->sessions, &policy, topic);
-}
-
 bool topic_admits_receiver(const struct service *s, const char *vhost, const char *topic, bool is_encrypted)
 {
-    const struct access_policy policy = policy_of(s, ACL_EXCHANGE, vhost, topic);
-    return policy_admits_receiver(&s->sessions, &policy, is_encrypted);
+    const uint32_t denied = policy_rules_denied(rules_of(s, ACL_EXCHANGE, vhost, topic), is_encrypted);
+    return (denied & ACCESS_POLICY_RECEIVE) == 0;
 }
 
 bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted)
 {
-    const struct access_policy policy = queue_access_policy(q);
     const char *topic = q->settings.subscription_of;
-    return policy_admits_receiver(&s->sessions, &policy, is_encrypted) &&
+    return (policy_rules_denied(q->access_rules, is_encrypted) & 1u << ACL_READ) == 0 &&
            (topic == NULL || topic_admits_receiver(s, q->vhost, topic, is_encrypted));
 }
 
@@ -286,6 +275,11 @@ bool permits_in_vhost(const struct session *session, enum acl_operation operatio
     return permitted_by_acls(session, operation, resource, vhost, name) &&
            permitted_by_policy(session, operation, resource, vhost, name) &&
            (resource != ACL_QUEUE || sources_permit(session, operation, vhost, name));
+}
+
+bool queue_shows_message_texts(const struct session *session, const struct queue_meta *q)
+{
+    return permits_in_vhost(session, ACL_READ, ACL_QUEUE, q->vhost, q->name);
 }
 
 bool queue_permits_user(const struct session *session, enum acl_operation operation,

@@ -22,6 +22,9 @@ int authorize_exchange(const struct session *session, struct access_decision *la
 /* Works like authorize_permits for ACL_QUEUE or ACL_EXCHANGE. */
 bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
                       const char *vhost, const char *name);
+/* Returns true if the session may see texts that can quote the queue's messages, such as keys, filters and
+ * errors. The right to describe the queue is not enough for them. */
+bool queue_shows_message_texts(const struct session *session, const struct queue_meta *q);
 /* Applies only the ACLs, for a session that stands for all connections of its user. */
 bool queue_permits_user(const struct session *session, enum acl_operation operation,
                         const struct queue_meta *q);
@@ -34,10 +37,9 @@ const char *queue_source_denial(const struct session *session, const struct queu
  * include that denial. */
 bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,
                       const char *vhost, const char *name);
-/* These apply only the queue's policy: to a session, and to an SNS topic that sends to the queue. */
+/* Applies only the queue's policy. */
 bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
                           enum acl_operation operation);
-bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic);
 /* Applies only the policy of an SNS topic. */
 bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
                           enum acl_operation operation);

@@ -103,10 +103,9 @@ static struct creator *creator_of(const struct session *session, const struct ch
 static bool leaves_metadata_space(const struct sessions *s, const struct creator *c,
                                   const struct charged_creation *creation)
 {
-    if (creation->kind != CREATES_DEFINITION && creation->kind != CREATES_SCHEMA)
+    if (creation->kind != CREATES_SCHEMA)
         return true;
-    double table_bytes = (double)limit_value(
-        s->env, creation->kind == CREATES_SCHEMA ? LIMIT_REGISTRY_BYTES : LIMIT_STORED_DEFINITION_BYTES);
+    double table_bytes = (double)limit_value(s->env, LIMIT_REGISTRY_BYTES);
     double needed = creation->cost + ((double)(c->held + c->inherited) / SCALE + creation->cost) / 3;
     return cluster_metadata_has_room(s->cluster, (size_t)(needed * table_bytes));
 }
@@ -145,6 +144,12 @@ const char *creators_requester(const struct session *session)
     return creators_apply(session) && !session_is_admin(session) ? session->account : NULL;
 }
 
+void creators_charge(const struct session *session, struct cluster_op *op)
+{
+    op->requester = creators_requester(session);
+    op->is_unlimited = op->requester == NULL;
+}
+
 bool creators_admit(const struct session *session, const struct charged_creation *creation)
 {
     if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
@@ -172,14 +177,15 @@ bool creators_admit(const struct session *session, const struct charged_creation
     bool has_memory = limit_admits(env, LIMIT_USER_ENTRY_BYTES, memory_of(c, creation));
     if (!has_memory && creation->message != NULL)
         *creation->message = limit_message(env, LIMIT_USER_ENTRY_BYTES);
-    if (!is_admitted) {
-        bool has_metadata = leaves_metadata_space(session->sessions, c, creation);
-        limit_share_reached(env,
-                            !has_memory    ? LIMIT_USER_ENTRY_BYTES
-                            : has_metadata ? creation->limit
-                                           : LIMIT_METADATA_BYTES,
-                            session->account);
-    }
+    if (!is_admitted && !has_memory)
+        limit_share_reached(env, LIMIT_USER_ENTRY_BYTES, session->account);
+    else if (!is_admitted && !leaves_metadata_space(session->sessions, c, creation))
+        limit_share_reached(env, LIMIT_METADATA_BYTES, session->account);
+    else if (!is_admitted &&
+             fair_holding_is_large(c->held + c->inherited + (uint64_t)(creation->cost * SCALE), SCALE))
+        limit_share_reached(env, creation->limit, session->account);
+    else if (!is_admitted)
+        limit_reached(env, creation->limit);
     if (!is_admitted && previous_cost == 0)
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);

@@ -1,12 +1,12 @@
-/* Shares of the replicated tables whose entries outlive their requests: groups, transactions, schemas, and
- * the definitions of queues, exchanges and bindings (docs/reference/shares.md).
+/* Shares of the replicated tables whose entries outlive their requests: groups, transactions and schemas
+ * (docs/reference/shares.md). The metadata itself limits stored definitions (metadata/shares/holdings.h).
  *
  * Each node remembers the entries that it has admitted for each user, including those that are not committed
  * yet. It adds what the table itself attributes to the user, which outlasts a restart or a new coordinator,
  * and applies the rule of security/fair_pool.h to the sum. Entries without a stored creator count as those of
  * other users. Administrators are not limited, and nobody else can take the last sixteenth.
  *
- * Schemas and definitions also compete with topics for the metadata's space, so the rule covers that too. */
+ * Schemas also compete with topics for the metadata's space, so the rule covers that too. */
 #ifndef SESSION_CREATORS_H
 #define SESSION_CREATORS_H
 
@@ -14,14 +14,12 @@
 #include "node/session/session.h"
 
 enum creation_kind {
-    CREATES_DEFINITION,
     CREATES_SCHEMA,
     CREATES_GROUP,
     CREATES_SHARE_GROUP,
     CREATES_TRANSACTIONAL_ID,
     CREATES_TRANSACTION,
     CREATES_TOPIC_QUEUE,
-    CREATES_GROUP_SETTINGS,
     CREATES_ROUTING_COST,
     CREATES_QUEUE_STATE, /* Of the queues that have no replicas of their own. */
     CREATES_PENDING_OFFSETS,
@@ -62,6 +60,9 @@ bool creators_apply(const struct session *session);
 uint64_t creators_tag(const struct session *session);
 /* Returns the value for cluster_op.requester: the session's account, or NULL if no share limits it. */
 const char *creators_requester(const struct session *session);
+/* Makes a change of a definition count for the session, which must outlive the call that submits it. */
+struct cluster_op;
+void creators_charge(const struct session *session, struct cluster_op *op);
 /* Returns false if the entry exceeds the user's share. A table that is full must reject the entry itself. */
 bool creators_admit(const struct session *session, const struct charged_creation *creation);
 

@@ -1,10 +1,9 @@
 /* The life cycle of the session layer. */
+#include "node/session/sessions.h"
 #include "node/config/config.h"
 #include "node/session/authorize.h"
 #include "node/session/creators.h"
-#include "node/session/policy_access.h"
 #include "node/session/pools.h"
-#include "node/session/sessions.h"
 
 static void init_quota(struct sessions *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
 {
@@ -21,7 +20,6 @@ void sessions_init(struct sessions *s)
     list_init(&s->access_observers);
     pools_open(s);
     s->authorizer = authorizer_create(s);
-    s->policy_cache = policy_cache_create();
     init_quota(s, QUOTA_PRODUCE, s->config->quota_produce_bytes_per_s, "operation=\"produce\"");
     init_quota(s, QUOTA_FETCH, s->config->quota_fetch_bytes_per_s, "operation=\"fetch\"");
 }
@@ -29,7 +27,6 @@ void sessions_init(struct sessions *s)
 void sessions_close(struct sessions *s)
 {
     authorizer_destroy(s->authorizer);
-    policy_cache_destroy(s->policy_cache);
     pools_close(s);
     creators_close(s);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {

@@ -46,12 +46,11 @@ struct sessions {
 
     /* Private to the session layer. */
     uint64_t last_id;
-    struct list access_observers;      /* See access.h. */
-    struct authorizer *authorizer;     /* See authorize.h. */
-    struct policy_cache *policy_cache; /* See policy_access.h. */
-    struct logins *logins;             /* See login/login.h. */
-    struct creator *creators;          /* See creators.h. */
-    struct pools *pools;               /* See pools.h. */
+    struct list access_observers;  /* See access.h. */
+    struct authorizer *authorizer; /* See authorize.h. */
+    struct logins *logins;         /* See login/login.h. */
+    struct creator *creators;      /* See creators.h. */
+    struct pools *pools;           /* See pools.h. */
     struct traffic_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;
 };

@@ -604,3 +604,27 @@ bool pattern_matches(const struct pattern *p, const struct pattern_name *name)
     m.known = 0;
     return !is_empty(advance(&m, &p->nodes[p->root], name->everywhere, false));
 }
+
+/* ---- globs ---- */
+
+static bits from_lowest_on(bits a)
+{
+    for (unsigned i = 0; i < WORDS; i++)
+        a.words[i] = i > 0 && a.words[i - 1] != 0 ? UINT64_MAX : a.words[i] | -a.words[i];
+    return a;
+}
+
+bool pattern_glob_matches(const char *glob, size_t size, const struct pattern_name *name, bool ignores_case)
+{
+    bits reached = {{1}};
+    for (size_t i = 0; i < size && !is_empty(reached); i++) {
+        const unsigned c = (unsigned char)glob[i], other = ignores_case && is_letter(c) ? c ^ ('a' - 'A') : c;
+        if (c == '*')
+            reached = from_lowest_on(reached);
+        else
+            reached = shift_up(
+                c == '?' ? reached : both(reached, either(name->of_byte[c], name->of_byte[other])), 1);
+        reached = both(reached, name->everywhere);
+    }
+    return has_bit(&reached, name->length);
+}

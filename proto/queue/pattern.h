@@ -49,4 +49,8 @@ unsigned pattern_steps(const struct pattern *p);
 uint64_t pattern_steps_for_names(const struct pattern *p, uint64_t count, uint64_t bytes);
 bool pattern_matches(const struct pattern *p, const struct pattern_name *name);
 
+/* Returns true if the entire name matches `size` bytes in which * stands for any text and ? for one byte.
+ * Such a glob needs no compilation, and takes one step for each of its bytes. */
+bool pattern_glob_matches(const char *glob, size_t size, const struct pattern_name *name, bool ignores_case);
+
 #endif

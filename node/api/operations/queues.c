@@ -350,7 +350,8 @@ static void add_progress(struct api_call *call, uint64_t queue_id, json_t *resul
     }
     json_object_set_new(result, "positions", positions);
     if (q != NULL && q->move_task_count > 0)
-        json_object_set_new(result, "redrive", redrive_describe(q->move_tasks[0], &req->stats));
+        json_object_set_new(result, "redrive",
+                            redrive_describe(call->session, q->move_tasks[0], &req->stats));
 }
 
 /* The result has the documentation's order, with the labels at the end. */

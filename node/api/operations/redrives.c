@@ -37,21 +37,22 @@ static json_t *integer_if(bool is_known, uint64_t value)
     return is_known ? json_integer((json_int_t)value) : NULL;
 }
 
-json_t *redrive_describe(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats)
+json_t *redrive_describe(const struct session *session, const Flotilla__MoveTaskRecord *task,
+                         const struct queue_stats *stats)
 {
     static const char *const states[] = {[MOVE_TASK_RUNNING] = "running",
                                          [MOVE_TASK_CANCELING] = "canceling",
                                          [MOVE_TASK_COMPLETED] = "completed",
                                          [MOVE_TASK_CANCELED] = "canceled",
                                          [MOVE_TASK_FAILED] = "failed"};
+    const struct move_task_texts texts = move_task_texts(session, task);
     json_t *result = json_pack(
         "{so ss sI so* so* so* so* so* so* so*}", "id", json_sprintf("%" PRIx64, task->id), "state",
         states[task->state <= MOVE_TASK_FAILED ? task->state : MOVE_TASK_FAILED], "started_ms",
         (json_int_t)task->started_ms, "to", text_if_set(task->target), "dead_from", text_if_set(task->source),
-        "filter", text_if_set(task->selector), "rate", integer_if(task->rate > 0, task->rate), "total",
+        "filter", text_if_set(texts.selector), "rate", integer_if(task->rate > 0, task->rate), "total",
         integer_if(!task->is_counting, task->total), "moved",
-        integer_if(task->state > MOVE_TASK_CANCELING, task->moved), "error",
-        text_if_set(task->error_message));
+        integer_if(task->state > MOVE_TASK_CANCELING, task->moved), "error", text_if_set(texts.error));
     if (task->state <= MOVE_TASK_CANCELING && stats != NULL)
         json_object_update_new(result,
                                json_pack("{sI sI}", "moved", (json_int_t)move_task_progress(task, stats),
@@ -84,9 +85,10 @@ static void respond_with_task(struct move_task_req *req, int status)
     const struct queue_meta *q = queue_or_fail(req, status);
     if (q == NULL)
         return;
+    struct api_call *call = req->data;
     const Flotilla__MoveTaskRecord *task = queue_move_task(q, req->task_id);
     if (task != NULL)
-        api_respond(req->data, redrive_describe(task, req->has_stats ? &req->stats : NULL));
+        api_respond(call, redrive_describe(call->session, task, req->has_stats ? &req->stats : NULL));
     else
         api_fail(req->data, ERR_NOT_FOUND,
                  "the queue has no redrive with this id; it keeps only its last ten");
@@ -175,8 +177,8 @@ static void on_described(struct move_task_req *req, int status)
     struct api_page page = api_page_start(call);
     for (size_t i = 0; i < q->move_task_count; i++)
         if (api_page_includes_next(&page))
-            json_array_append_new(page.items,
-                                  redrive_describe(q->move_tasks[i], req->has_stats ? &req->stats : NULL));
+            json_array_append_new(page.items, redrive_describe(call->session, q->move_tasks[i],
+                                                               req->has_stats ? &req->stats : NULL));
     api_respond_page(call, &page);
 }
 

@@ -9,6 +9,7 @@ extern const struct field redrive_fields[];
 
 /* Returns a new object with the members of `redrive_fields` for one of a queue's `move_tasks`. `stats` has
  * the queue's present counts. If it is NULL, the progress of an active task is unknown. */
-json_t *redrive_describe(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats);
+json_t *redrive_describe(const struct session *session, const Flotilla__MoveTaskRecord *task,
+                         const struct queue_stats *stats);
 
 #endif

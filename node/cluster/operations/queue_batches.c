@@ -9,25 +9,31 @@
 #include "node/base/assert.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/common/forward.h"
+#include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/log/metadata_log.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "node/cluster/metadata/shares/usage.h"
 #include "node/cluster/operations/operations.h"
 #include "node/cluster/role/role.h"
 #include "node/cluster/routing/peer_wait.h"
 #include "node/env/limit_usage.h"
+#include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
-    BATCH_BYTES_MAX = 1 << 20,
+    BATCH_BYTES_MAX =
+        256 * 1024, /* Applying a batch compiles its policies and filters, at up to 100 ns a byte. */
     BATCH_STEPS_MAX = 4 * POLICY_SLICE_STEPS, /* Limit on matching the names of a batch with the policies. */
     REJECTION_DELAY_MS = 10,     /* A caller that retries from its callback would otherwise spin. */
     CHANGE_OVERHEAD_BYTES = 256, /* The memory that a change needs in addition to its encoded size. */
+    SMALL_CHANGE_BYTES = 128,    /* Enough to pause a queue, or to reset a setting. */
 };
 
 struct change {
@@ -37,6 +43,7 @@ struct change {
     size_t bytes;
     struct fair_hold hold; /* Open while the change waits. */
     uint64_t deadline_ns;
+    char requester[]; /* Empty if it has none. */
 };
 
 struct queue_batch {
@@ -57,6 +64,16 @@ static struct change *first_change(const struct list *changes)
     return LIST_ITEM(list_first(changes), struct change, node);
 }
 
+/* Reports the requester as the cause of a rejection, and returns ERR_TOO_LARGE. */
+static int reject_at_share(const struct cluster *c, const struct change *change, enum limit_id id,
+                           struct error *error)
+{
+    limit_share_reached(cluster_env(c), id, change->requester);
+    return error_set(error, ERR_TOO_LARGE,
+                     "the user has its share of the limit %s; delete unused definitions",
+                     limit_spec(id)->name);
+}
+
 /* `b` is NULL if the change was not sent. */
 static void explain(const struct cluster *c, const struct change *change, const struct queue_batch *b)
 {
@@ -67,14 +84,18 @@ static void explain(const struct cluster *c, const struct change *change, const 
         text = b->placement_message;
     if (op->status == ERR_NOT_PRIMARY)
         text = cluster_error_text(c, op->status);
-    enum limit_id limit = LIMIT_IDS;
+    struct exceeded_limit limit = {LIMIT_IDS, false};
+    struct error error;
     if (b != NULL && b->is_too_large)
-        limit = LIMIT_METADATA_BYTES;
+        limit.id = LIMIT_METADATA_BYTES;
     else if (op->status == ERR_TOO_LARGE)
         limit = metadata_exceeded_limit(cluster_metadata(c), change->record, cluster_time_ms(c));
-    if (limit != LIMIT_IDS) {
-        limit_reached(cluster_env(c), limit);
-        text = limit_message(cluster_env(c), limit);
+    if (limit.is_share) {
+        (void)reject_at_share(c, change, limit.id, &error);
+        text = error.message;
+    } else if (limit.id != LIMIT_IDS) {
+        limit_reached(cluster_env(c), limit.id);
+        text = limit_message(cluster_env(c), limit.id);
     }
     async_explain_text(&op->async, text);
 }
@@ -256,6 +277,22 @@ void queue_batches_step(struct cluster *c)
         send_batch(c);
 }
 
+/* Definitions also compete with topics for the metadata's space, of which each node has its own estimate. A
+ * user who holds three quarters of the free space leaves a third of its holdings. */
+static int check_metadata_share(struct cluster *c, const struct change *change,
+                                const Flotilla__MetadataCommand *record, size_t size, struct error *error)
+{
+    const struct metadata *m = cluster_metadata(c);
+    const enum space_demand demand = metadata_entry_demand(m, METADATA_ENTRY(record));
+    if (record->requester == 0 || demand == SPACE_EXEMPT ||
+        (demand == SPACE_ADJUSTMENT && size <= SMALL_CHANGE_BYTES))
+        return 0;
+    const uint64_t held = holdings_usage(m, record->requester, LIMIT_STORED_DEFINITION_BYTES).held;
+    return cluster_metadata_has_room(c, size + (held + size) / 3)
+               ? 0
+               : reject_at_share(c, change, LIMIT_METADATA_BYTES, error);
+}
+
 /* Reserves the memory for a change to wait. Returns 0, or the reason for its rejection. */
 static int admit(struct cluster *c, struct change *change, const Flotilla__MetadataCommand *record,
                  struct error *error)
@@ -265,7 +302,7 @@ static int admit(struct cluster *c, struct change *change, const Flotilla__Metad
         return error_set(error, ERR_TOO_LARGE, "the definition has %zu bytes, allowed: at most %d", size,
                          QUEUE_CHANGE_BYTES_MAX);
     int status = metadata_log_check_level(cluster_metadata_log(c), &record->base, error);
-    if (status != 0)
+    if (status != 0 || (status = check_metadata_share(c, change, record, size, error)) != 0)
         return status;
 
     const char *user = change->op->requester != NULL ? change->op->requester : FAIR_EVERYONE;
@@ -275,16 +312,21 @@ static int admit(struct cluster *c, struct change *change, const Flotilla__Metad
     return 0;
 }
 
-void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *record,
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__MetadataCommand *command,
                        void (*cb)(struct cluster_op *op))
 {
-    struct change *change = memory_zalloc(sizeof *change);
+    const char *requester = op->requester != NULL ? op->requester : "";
+    Flotilla__MetadataCommand record = *command;
+    record.has_share = !op->is_unlimited;
+    record.requester = user_tag(requester);
+    struct change *change = memory_zalloc(sizeof *change + strlen(requester) + 1);
+    strcpy(change->requester, requester);
     change->op = op;
     cluster_op_begin(op, cluster_env(c), cb);
     op->queue_id = 0;
 
     struct error rejection;
-    op->status = admit(c, change, record, &rejection);
+    op->status = admit(c, change, &record, &rejection);
     if (op->status != 0) {
         async_explain_with(&op->async, &rejection);
         list_push(&batches_of(c)->rejected, &change->node);
@@ -292,7 +334,7 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
             env_timer_start(cluster_env(c), &batches_of(c)->rejection_timer, REJECTION_DELAY_MS * NS_PER_MS,
                             on_rejections_due);
     } else {
-        change->record = definition_copy(&record->base);
+        change->record = definition_copy(&record.base);
         change->deadline_ns = env_now_ns(cluster_env(c)) + OPERATION_TIMEOUT_MS * NS_PER_MS;
         list_push(&batches_of(c)->waiting, &change->node);
     }

@@ -40,38 +40,22 @@ static void warn(struct mover *m, const struct target_request *r, enum queue_obs
 
 /* ---- the rights of a source ---- */
 
-/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. `topic` is
- * the SNS topic on whose behalf the letter moves, or NULL. */
-static bool policy_denies(struct mover *m, struct access_policy policy, enum acl_operation operation,
-                          const char *topic)
+/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. */
+static bool denies(const struct policy_rules *rules, enum acl_operation operation)
 {
-    if (policy.text == NULL)
-        return false;
-    m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
-    const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
-    return (access_policy_denied(&policy, &caller) & 1u << operation) != 0;
-}
-
-static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
-                   const char *topic)
-{
-    return policy_denies(m, (struct access_policy){ACCESS_POLICY_QUEUE, q->name, q->settings.access_policy},
-                         operation, topic);
+    return (policy_rules_denied(rules, true) & 1u << operation) != 0;
 }
 
 static bool topic_denies(struct mover *m, const struct subscription *s)
 {
-    const struct exchange_meta *e = metadata_exchange(mover_metadata(m), s->vhost, s->topic);
-    const char *text = queue_setting_value(e->set, e->set_count, SETTING_ACCESS_POLICY);
-    return policy_denies(m, (struct access_policy){ACCESS_POLICY_TOPIC, s->topic, text}, ACL_WRITE, NULL);
+    return denies(metadata_exchange(mover_metadata(m), s->vhost, s->topic)->access_rules, ACL_WRITE);
 }
 
 static bool allows_source(void *choosing, const struct queue_meta *q)
 {
     const struct choosing *c = choosing;
-    const char *sources = q->settings.redrive_allow_policy;
-    c->mover->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
-    return redrive_policy_allows(sources, c->request->source->name);
+    c->mover->unpaid_cost += policy_rules_cost(q->redrive_rules);
+    return policy_rules_admit(q->redrive_rules, c->request->source->name);
 }
 
 /* A definition that names the queue is rejected, but its policies may be newer, and anybody who may write to
@@ -84,8 +68,9 @@ static bool permits(void *choosing, const struct queue_meta *q)
     bool is_from_topic =
         topic != NULL && r->envelope.size == 0 &&
         metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;
-    return allows_source(choosing, q) && (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
-           (topic == NULL || !denies(m, q, ACL_WRITE, topic));
+    m->unpaid_cost += topic != NULL ? policy_rules_cost(q->access_rules) : 0;
+    return allows_source(choosing, q) && (is_from_topic || !denies(q->access_rules, ACL_WRITE)) &&
+           (topic == NULL || policy_rules_admit(q->access_rules, topic));
 }
 
 /* Reports a letter that loses its subject. Returns true if the stream cannot take it, because such letters
@@ -266,7 +251,8 @@ static struct route_target route_subscription(struct mover *m, struct route_requ
         return (struct route_target){.verdict = ROUTE_REJECT};
     const bool is_undecided = index >= walk->subscription_count - walk->undecided_subscriptions;
     const struct record *copy = is_undecided || topic_denies(m, s) ? NULL : mover_notify(m, s, q);
-    m->unpaid_cost += LEG_COST + chosen_count(m) + (s->is_raw ? 0 : request.size * PARSE_BYTE_COST);
+    m->unpaid_cost += LEG_COST + chosen_count(m) + (s->is_raw ? 0 : request.size * PARSE_BYTE_COST) +
+                      policy_rules_cost(q->access_rules);
     request.permits = allows_source; /* The queue's Policy sees the topic as the sender. */
     if (copy != NULL) {
         request.record = copy;
@@ -324,7 +310,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     const struct record *letter = &m->letter.record;
     const struct queue_meta *source = r->source;
     /* The settings that take the message out may be older than the Policy, or even than the queue. */
-    if (r->departure->reason != 0 && denies(m, source, ACL_READ, NULL))
+    if (r->departure->reason != 0 && denies(source->access_rules, ACL_READ))
         return OBSTACLE_SOURCE_DENIES;
     if (r->target == NULL && r->envelope.size == 0)
         return OBSTACLE_NONE;

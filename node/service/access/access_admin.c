@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/secrets.h"
+#include "node/security/user_tag.h"
 #include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
@@ -781,6 +782,7 @@ void admin_assign_owner(const struct session *session, struct admin_req *req, co
     append(c->detail, "user=%s", user);
     if (queue != NULL) {
         body.vhost = (char *)vhost;
+        body.charged_to = user_tag(sessions_account(session->sessions, user));
         append(c->detail, " vhost=%s", vhost);
     }
     body.user = (char *)user;

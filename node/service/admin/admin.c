@@ -19,6 +19,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/partition_router.h"
 #include "node/service/removal/removal.h"
+#include "node/service/schemas/contract.h"
 #include "node/service/subject_access.h"
 #include "node/session/access.h"
 #include "node/session/author.h"
@@ -137,6 +138,47 @@ static bool require_subjects(const struct session *session, struct admin_req *re
     return status == 0;
 }
 
+/* Returns the value that a setting has after the changes, or NULL. `topic` may be NULL. */
+static const char *value_after(const struct topic_meta *topic, const struct topic_spec *spec,
+                               const char *name)
+{
+    for (size_t i = spec->config_count; i-- > 0;)
+        if (strcmp(spec->config[i].name, name) == 0)
+            return spec->config[i].value;
+    return topic != NULL ? settings_get(&topic->settings, name) : NULL;
+}
+
+static struct contract_choice contract_after(const struct topic_meta *topic, const struct topic_spec *spec,
+                                             const char *part)
+{
+    char name[64];
+    snprintf(name, sizeof name, "%s.schema.validation", part);
+    const char *level = value_after(topic, spec, name);
+    snprintf(name, sizeof name, "confluent.%s.schema.validation", part);
+    const char *checks_ids = value_after(topic, spec, name);
+    snprintf(name, sizeof name, "%s.schema.subject", part);
+    return (struct contract_choice){(level != NULL && strcasecmp(level, "none") != 0) ||
+                                        (checks_ids != NULL && strcasecmp(checks_ids, "false") != 0),
+                                    value_after(topic, spec, name)};
+}
+
+/* Works like require_subjects for the schemas that the topic would be checked against. */
+static bool require_schemas(const struct session *session, struct admin_req *req,
+                            const struct topic_meta *topic, const struct topic_spec *spec)
+{
+    static const char *const parts[] = {"key", "value"};
+    static const struct topic_spec unchanged;
+    struct error error;
+    int status = 0;
+    for (size_t i = 0; i < 2 && status == 0; i++)
+        status =
+            contract_authorize(session, spec->name, parts[i], contract_after(topic, &unchanged, parts[i]),
+                               contract_after(topic, spec, parts[i]), &error);
+    if (status != 0)
+        finish_locally(session->service, req, status, error.message);
+    return status == 0;
+}
+
 /* Works like author_of, but returns NULL unless a setting needs an author. */
 static Flotilla__Author *author_for(const struct session *session, const struct topic_spec *spec,
                                     Flotilla__Author *record)
@@ -191,7 +233,8 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
                         admin_cb cb)
 {
     struct service *s = session->service;
-    if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb) || !require_subjects(session, req, spec))
+    if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb) ||
+        !require_subjects(session, req, spec) || !require_schemas(session, req, NULL, spec))
         return;
     /* Another user's stream would adopt the topic with its settings. */
     if (strncmp(spec->name, STREAM_TOPIC_PREFIX, strlen(STREAM_TOPIC_PREFIX)) == 0 &&
@@ -274,6 +317,8 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
     if (spec->reset_other_settings && topic != NULL && topic->settings.count > 0)
         add_resets(req, &change, topic);
     change.reset_other_settings = false; /* The change names each of them. */
+    if (!require_schemas(session, req, topic, &change))
+        return;
     audit_spec(session, req, "alter-topic", "topic", &change);
     req->op.requester = creators_requester(session);
     req->op.management = spec->management;

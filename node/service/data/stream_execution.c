@@ -174,6 +174,10 @@ static int start(struct stream_execution *e, const struct partition_id *id,
     struct route route;
     struct partition *partition;
     int status = partition_router_resolve(e->session, id, &access, LEADER_EPOCH_ANY, &route, &partition);
+    /* The number of purged messages reveals which subjects the topic has. */
+    if (status == 0 && e->action == STREAM_PURGE && r->filters.len > 0)
+        status = partition_router_resolve(e->session, id, &(struct topic_access){.operation = ACL_READ},
+                                          LEADER_EPOCH_ANY, &route, &partition);
     if (status != 0)
         return status;
     if (access.operation == ACL_READ && rpc_access_is_behind(e->session->service->rpc))

@@ -2,9 +2,10 @@
 #include "node/service/groups/group_fair_share.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/metadata/shares/usage.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
+#include "node/security/fair_pool.h"
 #include "node/service/metadata_view.h"
 #include "node/session/creators.h"
 #include <string.h>
@@ -130,35 +131,18 @@ bool group_req_may_add_pending(struct group_req *req, const struct group_coordin
     return false;
 }
 
-static bool has_settings(const void *metadata, const void *group, size_t size)
-{
-    (void)size;
-    return metadata_group_has_settings(metadata, group);
-}
-
-static double owned_settings(const void *metadata, const char *user)
-{
-    return metadata_created_group_settings(metadata, user);
-}
-
 bool group_may_have_settings(const struct session *session, const char *group)
 {
-    enum { SETTINGS_BYTES = 256 }; /* About the most that a record takes without its name. */
     const struct metadata *m = view_metadata(session->service);
-    double count_max = (double)metadata_limit(m, LIMIT_GROUP_SETTINGS),
-           bytes_max = (double)metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
-    const struct charged_creation creation = {
-        .kind = CREATES_GROUP_SETTINGS,
-        .limit = LIMIT_GROUP_SETTINGS,
-        .key = group,
-        .key_size = strlen(group) + 1,
-        .cost = MAX(1 / count_max, (double)(SETTINGS_BYTES + strlen(group)) / bytes_max),
-        .used = MAX((double)metadata_usage(m, LIMIT_GROUP_SETTINGS, 0) / count_max,
-                    (double)metadata_definition_counts(m).bytes / bytes_max),
-        .exists = has_settings,
-        .owned = owned_settings,
-        .context = m};
-    return metadata_group_has_settings(m, group) || creators_admit(session, &creation);
+    const char *account = creators_requester(session);
+    const struct holding_usage own = holdings_usage(m, user_tag(account), LIMIT_GROUP_SETTINGS);
+    if (account == NULL || own.held < own.share || metadata_group_has_settings(m, group))
+        return true;
+    if (fair_holding_is_large(own.held, metadata_limit(m, LIMIT_GROUP_SETTINGS)))
+        limit_share_reached(session->service->env, LIMIT_GROUP_SETTINGS, account);
+    else
+        limit_reached(session->service->env, LIMIT_GROUP_SETTINGS);
+    return false;
 }
 
 uint64_t group_creator(const struct service *s, const char *group)

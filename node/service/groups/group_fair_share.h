@@ -19,7 +19,8 @@ bool group_req_may_add_pending(struct group_req *req, const struct group_coordin
 /* Returns the user_tag of the creator of a group that this node coordinates, or 0. */
 uint64_t group_creator(const struct service *s, const char *group);
 
-/* Returns false if storing the settings of a share group would exceed the user's share. */
+/* Returns false if storing the settings of a share group would exceed the user's share. A call of
+ * several changes asks before its first. */
 bool group_may_have_settings(const struct session *session, const char *group);
 #define GROUP_SETTINGS_SHARE_MESSAGE                                                                         \
     "the user has its share of the limit group_settings; delete unused groups"

@@ -380,8 +380,8 @@ static bool mark_as_kept(struct job *job, bool is_kept)
     const struct queue_setting mark = {SHARE_KEPT_MARK, is_kept ? "true" : NULL};
     if (is_kept == (metadata_group_setting(view_metadata(s), job->req->group, mark.name) != NULL))
         return false;
-    cluster_alter_group(s->cluster, &job->change, job->req->group, creators_tag(&job->session), &mark, 1,
-                        on_marked);
+    creators_charge(&job->session, &job->change);
+    cluster_alter_group(s->cluster, &job->change, job->req->group, &mark, 1, on_marked);
     return true;
 }
 

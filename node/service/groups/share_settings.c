@@ -281,13 +281,13 @@ static int submit_next_change(struct definition_op *op, const struct queue_setti
     (void)share_each_queue(op->service, op->name, find_next_queue, &next);
     if (next.id != 0 && translated.count > 0) {
         op->share.last_queue_id = next.id;
+        creators_charge(op->session, &op->change);
         cluster_alter_queue(op->service->cluster, &op->change, next.id, translated.items, translated.count,
                             on_queue_altered);
     } else {
         op_describe_settings(changes, count, detail);
         op_begin_change(op, "alter-group", detail);
-        cluster_alter_group(op->service->cluster, &op->change, op->name, creators_tag(op->session), changes,
-                            count, op_on_changed);
+        cluster_alter_group(op->service->cluster, &op->change, op->name, changes, count, op_on_changed);
     }
     return OP_PENDING;
 }

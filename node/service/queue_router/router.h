@@ -96,7 +96,7 @@ struct queue_router {
 
     struct {
         uint64_t time_ms;
-        char reason[256]; /* Empty until the first one. */
+        char reason[2 * QUEUE_NAME_MAX + 64]; /* Empty until the first one. */
         struct log_limit log;
     } unroutable; /* The last message that was dropped without an error to its publisher. */
     struct router_counters counters;

@@ -6,10 +6,11 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/queue_changes.h"
-#include "node/env/sabotage.h"
 #include "node/env/decode_pool.h"
+#include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
 #include "node/service/schemas/inspection.h"
+#include "node/session/authorize.h"
 #include "proto/error.h"
 #include "proto/record.h"
 #include "proto/util/memory.h"
@@ -85,6 +86,57 @@ static int resume_soon(struct check *check)
 {
     env_defer(check->contracts->service->env, &check->task, on_resume);
     return RECORD_CHECK_PENDING;
+}
+
+/* ---- rights ---- */
+
+int contract_authorize(const struct session *session, const char *name, const char *part,
+                       struct contract_choice before, struct contract_choice after, struct error *error)
+{
+    char former[CONTRACT_SUBJECT_SIZE], subject[CONTRACT_SUBJECT_SIZE];
+    contract_subject(name, part, before.subject, former);
+    contract_subject(name, part, after.subject, subject);
+    const bool is_named = after.subject != NULL && after.subject[0] != '\0';
+    const bool is_new =
+        strcmp(former, subject) != 0 ? after.validates || is_named : after.validates && !before.validates;
+    if (!is_new || authorize(session, ACL_READ, ACL_SCHEMA, subject) == 0)
+        return 0;
+    return error_set(error, ERR_SCHEMA_DENIED,
+                     "user %s lacks the right to read the schema subject '%s', which the contract needs",
+                     session->user, subject);
+}
+
+/* Returns NULL if the topic or queue has no owner. */
+static const char *owner_of_contract(const struct check *check)
+{
+    const struct metadata *m = cluster_metadata(check->contracts->service->cluster);
+    const struct queue_meta *q = metadata_queue_by_id(m, check->owner.queue_id);
+    const struct topic_meta *topic = q == NULL ? metadata_topic_by_id(m, check->owner.topic_id) : NULL;
+    return q != NULL ? q->user : topic != NULL ? topic->owner : NULL;
+}
+
+/* An owner who may read a subject shares it with the producers. Others can have a contract too: through an
+ * administrator's policy, or because they have lost the right. */
+static bool may_describe_schemas(const struct check *check, const struct contract_rule *rule)
+{
+    const char *owner = owner_of_contract(check);
+    return rule->level == CONTRACT_NONE || owner == NULL ||
+           authorize_permits(&check->session, ACL_READ, ACL_SCHEMA, rule->subject) ||
+           authorize_permits_user(check->session.sessions, owner, NULL, "", ACL_READ, ACL_SCHEMA,
+                                  rule->subject);
+}
+
+static void hide_schemas(struct check *check)
+{
+    struct inspection *in = &check->inspection;
+    if (may_describe_schemas(check, &in->terms->rules[PART_KEY]) &&
+        may_describe_schemas(check, &in->terms->rules[PART_VALUE]))
+        return;
+    for (struct record_error *e = in->errors; e < in->errors + in->error_count; e++) {
+        free(e->message);
+        e->message = memory_strdup("the message violates the contract; to see how, its sender or the owner "
+                                   "needs the right to read the schema subject");
+    }
 }
 
 /* ---- catching up ---- */
@@ -206,6 +258,7 @@ static bool has_outdated_terms(struct check *check)
 static int conclude(struct check *check)
 {
     int status = ERR_NOT_ENOUGH_REPLICAS;
+    hide_schemas(check);
     for (size_t i = 0; i < check->inspection.error_count; i++) {
         struct record_error *error = &check->inspection.errors[i];
         if (error->status == VIOLATION_PROVISIONAL && !has_caught_up(check))
@@ -508,11 +561,8 @@ static void add_item(struct call *call, const struct session *session, struct co
 
 static uint64_t user_of_contract(const struct check *check)
 {
-    const struct metadata *m = cluster_metadata(check->contracts->service->cluster);
-    const struct queue_meta *q = metadata_queue_by_id(m, check->owner.queue_id);
-    const struct topic_meta *topic = q == NULL ? metadata_topic_by_id(m, check->owner.topic_id) : NULL;
-    const char *user = q != NULL ? q->user : topic != NULL ? topic->owner : NULL;
-    return user != NULL ? user_tag(metadata_account(m, user)) : 0;
+    return user_tag(
+        metadata_account(cluster_metadata(check->contracts->service->cluster), owner_of_contract(check)));
 }
 
 /* A subscriber with many queues would otherwise delay each publish by that many allowances. */

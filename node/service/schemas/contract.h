@@ -4,7 +4,8 @@
  * record, the node catches up with the metadata and checks again if the settings or the subject have changed.
  * This module also counts and logs the outcomes. The outcome for a record is 0 or one of these errors:
  *
- *   ERR_CONTRACT_VIOLATED     final; the message names the subject, the version and the field
+ *   ERR_CONTRACT_VIOLATED     final; the message names the subject, the version and the field,
+ *                             if the sender or the owner of the topic or queue may read the subject
  *   ERR_NOT_ENOUGH_REPLICAS   retriable: a newer version could allow it, and the controller is unreachable
  *   ERR_SHUTTING_DOWN
  *
@@ -28,6 +29,17 @@ static inline bool topic_has_contract(const struct topic_config *config)
     return config->key_validation != CONTRACT_NONE || config->value_validation != CONTRACT_NONE ||
            config->checks_key_ids || config->checks_value_ids;
 }
+
+/* The settings that select the schemas for the keys or the values of a topic or a queue. */
+struct contract_choice {
+    bool validates;
+    const char *subject; /* NULL or empty for the default, which is NAME-key or NAME-value. */
+};
+
+/* A contract reveals its schemas through what it rejects, so choosing a subject needs the right to read it.
+ * `part` is "key" or "value". Returns 0, also if `after` chooses nothing new, or ERR_SCHEMA_DENIED. */
+int contract_authorize(const struct session *session, const char *name, const char *part,
+                       struct contract_choice before, struct contract_choice after, struct error *error);
 
 /* ---- batches ---- */
 

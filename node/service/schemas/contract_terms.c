@@ -1,6 +1,6 @@
 /* Derives the terms of contracts from the metadata, and caches them. */
-#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/service/schemas/contract_terms.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +29,15 @@ static void list_versions(struct contract_rule *rule, const struct schema_subjec
         rule->latest++;
 }
 
-/* A NULL or empty subject selects the default. */
+void contract_subject(const char *name, const char *part, const char *chosen,
+                      char subject[CONTRACT_SUBJECT_SIZE])
+{
+    if (chosen != NULL && chosen[0] != '\0')
+        snprintf(subject, CONTRACT_SUBJECT_SIZE, "%s", chosen);
+    else
+        snprintf(subject, CONTRACT_SUBJECT_SIZE, "%s-%s", name, part);
+}
+
 static void set_rule(struct contract_terms *terms, const struct metadata *m, enum record_part part,
                      enum contract_level level, const char *subject)
 {
@@ -37,11 +45,7 @@ static void set_rule(struct contract_terms *terms, const struct metadata *m, enu
     if (level == CONTRACT_NONE)
         return;
     rule->level = level;
-    if (subject != NULL && subject[0] != '\0')
-        snprintf(rule->subject, sizeof rule->subject, "%s", subject);
-    else
-        snprintf(rule->subject, sizeof rule->subject, "%s-%s", terms->owner_name,
-                 part == PART_KEY ? "key" : "value");
+    contract_subject(terms->owner_name, part == PART_KEY ? "key" : "value", subject, rule->subject);
     rule->revision = metadata_schema_revision(m, rule->subject);
     list_versions(rule, metadata_schema_subject(m, rule->subject));
 }

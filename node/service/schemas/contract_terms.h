@@ -7,6 +7,11 @@
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "node/service/schemas/contract.h"
 
+enum { CONTRACT_SUBJECT_SIZE = SCHEMA_SUBJECT_MAX + sizeof "-value" };
+/* Writes `chosen`, or if that is NULL or empty, the default subject of a topic or queue. */
+void contract_subject(const char *name, const char *part, const char *chosen,
+                      char subject[CONTRACT_SUBJECT_SIZE]);
+
 enum record_part { PART_KEY, PART_VALUE, RECORD_PARTS };
 
 struct allowed_schema {
@@ -18,7 +23,7 @@ struct allowed_schema {
 /* What a contract requires of the key or of the value. */
 struct contract_rule {
     enum contract_level level;
-    char subject[SCHEMA_SUBJECT_MAX + sizeof "-value"];
+    char subject[CONTRACT_SUBJECT_SIZE];
     uint64_t revision;
     struct allowed_schema *allowed; /* The versions that are not deleted, sorted by id. */
     size_t count;

@@ -58,6 +58,9 @@ struct hook {
     struct receiver *receiver;
     struct list attempts;
     bool is_retiring; /* True if the hook takes no more messages, and closes after its last attempt. */
+    /* The delivery policy of the queue's subscription, as of this metadata_queues_version. */
+    struct delivery_policy policy;
+    uint64_t policy_version;
     UT_hash_handle hh;
     char queue[QUEUE_NAME_MAX + 1];
 };
@@ -265,7 +268,11 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
     const char *exchange = q->settings.subscription_of;
     message.subscription = exchange != NULL ? metadata_subscription(m, q->vhost, exchange, q->name) : NULL;
     if (message.subscription != NULL) {
-        policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, exchange), message.subscription);
+        if (h->policy_version != metadata_queues_version(m))
+            h->policy =
+                delivery_policy_in_effect(metadata_exchange(m, q->vhost, exchange), message.subscription);
+        h->policy_version = metadata_queues_version(m);
+        policy = h->policy;
         message.notifier = h->owner->service->extensions.notifier;
         if (message.notifier == NULL) {
             struct webhook_settlement wait = {

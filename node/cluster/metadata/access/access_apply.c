@@ -448,6 +448,7 @@ int command_assign_owner(struct metadata *m, const Flotilla__MetadataCommand *co
         struct queue_entry *q = tables_queue(tables_vhost(m->queues, change->vhost), change->name);
         Flotilla__QueueRecord record = *q->record;
         record.user = change->user;
+        record.charged_to = change->charged_to;
         (void)tables_update_queue(m, q, &record);
         return 0;
     }

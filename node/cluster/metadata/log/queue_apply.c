@@ -6,10 +6,12 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/move_tasks.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include "proto/queue/binding_filter.h"
@@ -18,11 +20,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-static bool has_space(const struct metadata *m, const ProtobufCMessage *record)
-{
-    return m->queues->bytes + definition_size(record) <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
-}
 
 /* ---- settings ---- */
 
@@ -102,8 +99,8 @@ static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
 }
 
 /* Returns 0 only if tables_add_binding will succeed once the queue exists. */
-static int check_first_binding(const struct metadata *m, const Flotilla__QueueRecord *queue,
-                               const Flotilla__BindingRecord *b)
+static int check_first_binding(const struct metadata *m, const Flotilla__MetadataCommand *command,
+                               const Flotilla__QueueRecord *queue, Flotilla__BindingRecord *b)
 {
     const struct queue_tables *t = m->queues;
     const struct exchange_meta *source = metadata_exchange(m, b->vhost, b->source);
@@ -114,12 +111,13 @@ static int check_first_binding(const struct metadata *m, const Flotilla__QueueRe
     size_t bytes = t->bytes + definition_size(&queue->base) + definition_size(&b->base);
     bool fits = t->binding_count < metadata_limit(m, LIMIT_BINDINGS) &&
                 bytes <= metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
-    return fits ? 0 : ERR_TOO_LARGE;
+    return fits ? holdings_admit(m, command, NULL, &b->base, 0) : ERR_TOO_LARGE;
 }
 
-static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
+static int create_queue(struct metadata *m, const Flotilla__MetadataCommand *command,
                         Flotilla__Management *management)
 {
+    const Flotilla__CreateQueue *change = command->create_queue;
     struct queue_tables *t = m->queues;
     struct setting_list set = {.count = 0};
     struct queue_settings settings;
@@ -131,12 +129,16 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     record.settings = set.items;
     record.n_settings = set.count;
     record.topic_id = record.inbox_topic_id = (ProtobufCBinaryData){0, NULL};
+    Flotilla__BindingRecord binding = FLOTILLA__BINDING_RECORD__INIT;
     int rc = tables_check_queue(t, &record, &settings);
-    if (rc == 0 && change->binding != NULL)
-        rc = check_first_binding(m, &record, change->binding);
+    if (rc == 0 && change->binding != NULL) {
+        binding = *change->binding;
+        rc = check_first_binding(m, command, &record, &binding);
+    }
     if (rc != 0)
         return rc;
-    if (t->queues.count >= metadata_limit(m, LIMIT_QUEUES) || !has_space(m, &record.base))
+    if (t->queues.count >= metadata_limit(m, LIMIT_QUEUES) ||
+        holdings_admit(m, command, NULL, &record.base, 0) != 0)
         return ERR_TOO_LARGE;
 
     if (settings.topic != NULL) {
@@ -157,7 +159,7 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
         record.topic_id = change->topic->id;
     }
     rc = tables_add_queue(m, &record);
-    return rc == 0 && change->binding != NULL ? tables_add_binding(t, change->binding) : rc;
+    return rc == 0 && change->binding != NULL ? tables_add_binding(t, &binding) : rc;
 }
 
 int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -169,7 +171,7 @@ int command_create_queue(struct metadata *m, const Flotilla__MetadataCommand *co
         return ERR_INVALID_ARGUMENT;
     Flotilla__Management *management;
     int rc = merge_management(NULL, change->queue->management, RULES_OF_QUEUES, &management);
-    rc = rc != 0 ? rc : create_queue(m, change, management);
+    rc = rc != 0 ? rc : create_queue(m, command, management);
     free(management);
     return rc;
 }
@@ -183,6 +185,12 @@ static int check_consumer_change(const struct metadata *m, const struct queue_me
         plain[i] = (struct queue_setting){set->items[i]->name, set->items[i]->value};
     int rc = queue_settings_parse(&settings, plain, set->count, NULL);
     return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings, rules);
+}
+
+static bool only_pauses(const Flotilla__AlterQueue *change)
+{
+    return change->n_settings == 1 && strcmp(change->settings[0]->name, "paused") == 0 &&
+           change->management == NULL;
 }
 
 int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -215,10 +223,11 @@ int command_alter_queue(struct metadata *m, const Flotilla__MetadataCommand *com
     record.lifted_fence++; /* A pending deletion has checked its condition under the former settings. */
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
     size_t extra = adds_text ? 0 : metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) / 16;
-    if (rc == 0 &&
-        t->bytes + definition_size(&record.base) >
-            metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) + extra + definition_size(&q->record->base))
-        rc = ERR_TOO_LARGE;
+    Flotilla__MetadataCommand charged = *command;
+    charged.has_share &= !only_pauses(change);
+    if (rc == 0)
+        rc = holdings_admit(m, &charged, &q->record->base, &record.base,
+                            extra + definition_size(&q->record->base));
     rc = rc != 0 ? rc : tables_update_queue(m, q, &record);
     free(record.management);
     return rc;
@@ -255,7 +264,7 @@ int command_put_move_task(struct metadata *m, const Flotilla__MetadataCommand *c
     for (size_t i = is_new ? 0 : 1; i < q->record->n_move_tasks && record.n_move_tasks < MOVE_TASKS_KEPT; i++)
         tasks[record.n_move_tasks++] = q->record->move_tasks[i];
     /* A task can end while the tables are full. */
-    if (is_new && !has_space(m, &record.base))
+    if (is_new && holdings_admit(m, command, &q->record->base, &record.base, 0) != 0)
         return ERR_TOO_LARGE;
     return tables_update_queue(m, q, &record);
 }
@@ -298,14 +307,15 @@ int command_end_owner(struct metadata *m, const Flotilla__MetadataCommand *comma
 int command_create_exchange(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
     const Flotilla__ExchangeRecord *record = command->create_exchange;
+    Flotilla__ExchangeRecord sorted = *record;
     struct queue_tables *t = m->queues;
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
-    if (is_new && (t->exchange_count >= metadata_limit(m, LIMIT_EXCHANGES) || !has_space(m, &record->base)))
+    if (is_new && (t->exchange_count >= metadata_limit(m, LIMIT_EXCHANGES) ||
+                   holdings_admit(m, command, NULL, &sorted.base, 0) != 0))
         return ERR_TOO_LARGE;
     struct setting_list settings = {.count = 0};
     if (!merge_settings(&settings, record->settings, record->n_settings))
         return ERR_INVALID_CONFIG;
-    Flotilla__ExchangeRecord sorted = *record;
     sorted.settings = settings.items;
     sorted.n_settings = settings.count;
     int rc = merge_management(NULL, record->management, RULES_OF_EXCHANGES, &sorted.management);
@@ -330,9 +340,8 @@ int command_alter_exchange(struct metadata *m, const Flotilla__MetadataCommand *
     record.n_settings = settings.count;
     int rc =
         merge_management(&e->meta.management, change->management, RULES_OF_EXCHANGES, &record.management);
-    if (rc == 0 && t->bytes + definition_size(&record.base) >
-                       metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES) + definition_size(&e->record->base))
-        rc = ERR_TOO_LARGE;
+    if (rc == 0)
+        rc = holdings_admit(m, command, &e->record->base, &record.base, definition_size(&e->record->base));
     rc = rc != 0 ? rc : tables_update_exchange(t, e, &record);
     free(record.management);
     return rc;
@@ -378,9 +387,9 @@ static bool meets_conditions(const struct queue_meta *q, const Flotilla__Binding
     return true;
 }
 
-int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
+static int add_binding(struct metadata *m, const Flotilla__MetadataCommand *command,
+                       Flotilla__BindingRecord *record)
 {
-    const Flotilla__BindingRecord *record = command->add_binding;
     struct queue_tables *t = m->queues;
     const struct queue_entry *q =
         record->to_exchange ? NULL : tables_queue(tables_vhost(t, record->vhost), record->destination);
@@ -392,13 +401,21 @@ int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *com
     }
     if (q != NULL && !meets_conditions(&q->meta, record))
         return ERR_DEFINITION_DIFFERS;
-    if (t->binding_count >= metadata_limit(m, LIMIT_BINDINGS) || !has_space(m, &record->base))
-        return ERR_TOO_LARGE;
     struct exchange_entry *source = tables_exchange(tables_vhost(t, record->vhost), record->source);
+    const struct binding_entry *replaced = tables_subscription(source, record->destination);
+    if (t->binding_count >= metadata_limit(m, LIMIT_BINDINGS) ||
+        holdings_admit(m, command, replaced != NULL ? &replaced->record->base : NULL, &record->base, 0) != 0)
+        return ERR_TOO_LARGE;
     int rc = tables_add_binding(t, record); /* It frees a subscription into which `record` may point. */
     if (rc == 0 && source->meta.auto_delete)
         tables_renew_exchange(t, source, 0, 0);
     return rc;
+}
+
+int command_add_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    Flotilla__BindingRecord record = *command->add_binding;
+    return add_binding(m, command, &record);
 }
 
 static bool names_argument(const Flotilla__BindingRecord *record, ProtobufCBinaryData name)
@@ -429,7 +446,7 @@ int command_alter_subscription(struct metadata *m, const Flotilla__MetadataComma
     for (size_t i = 0; i < change->n_arguments; i++)
         if (change->arguments[i]->has_value)
             arguments[record.n_arguments++] = change->arguments[i];
-    return command_add_binding(m, METADATA_COMMAND(ADD_BINDING, .add_binding = &record));
+    return add_binding(m, command, &record);
 }
 
 int command_remove_binding(struct metadata *m, const Flotilla__MetadataCommand *command)
@@ -477,8 +494,17 @@ int command_delete_vhost(struct metadata *m, const Flotilla__MetadataCommand *co
 
 int command_put_policy(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
-    const Flotilla__PolicyRecord *record = command->put_policy;
-    return record->is_deleted || has_space(m, &record->base) ? tables_put_policy(m, record) : ERR_TOO_LARGE;
+    Flotilla__PolicyRecord record = *command->put_policy;
+    if (record.is_deleted)
+        return tables_put_policy(m, &record);
+    const struct policy added = {record.vhost, record.name, record.is_operator, .pattern = record.pattern};
+    const Flotilla__PolicyRecord *former = tables_policy_record(m, &added);
+    if (former != NULL && command->has_share)
+        record.charged_to = former->charged_to;
+    if (holdings_admit(m, command, former != NULL ? &former->base : NULL, &record.base, 0) != 0 ||
+        (command->requester != 0 && !metadata_policy_fits(m, &added, true)))
+        return ERR_TOO_LARGE;
+    return tables_put_policy(m, &record);
 }
 
 /* Visits the queues of a virtual host once, however many of its policies the batch changes. */
@@ -514,7 +540,7 @@ int command_alter_group(struct metadata *m, const Flotilla__MetadataCommand *com
     Flotilla__GroupSettingsRecord record = *change;
     record.settings = set.items;
     record.n_settings = set.count;
-    if (set.count > 0 && (!has_space(m, &record.base) ||
+    if (set.count > 0 && (holdings_admit(m, command, old != NULL ? &old->base : NULL, &record.base, 0) != 0 ||
                           (old == NULL && t->groups.count >= metadata_limit(m, LIMIT_GROUP_SETTINGS))))
         return ERR_TOO_LARGE;
     return tables_put_group(t, &record);

@@ -86,8 +86,12 @@ struct queue_meta {
     bool has_default_deadline;
     struct management management;
     struct declaration declaration;
-    uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
-                      /* The cluster's time at the creation and at the last change of a setting or a label. */
+    /* The compiled access-policy and redrive-allow-policy (node/security/access_policy.h). Each may be NULL.
+     */
+    struct policy_rules *access_rules, *redrive_rules;
+    uint64_t charged_to; /* See shares/holdings.h. */
+    uint64_t changed;    /* The metadata_queues_version in which the queue last changed. */
+    /* The cluster's time at the creation and at the last change of a setting or a label. */
     int64_t created_ms, changed_ms;
     /* If not 0, so many partitions begin as after queue_unsubscribe, and later ones at their first record. */
     uint32_t unsubscribed_partitions;
@@ -191,6 +195,7 @@ struct exchange_meta {
     size_t set_count;
     struct management management;
     bool is_delayed; /* It delays the messages that have x-delay (proto/queue/exchange_delay.h). */
+    struct policy_rules *access_rules; /* The compiled access-policy of a stored exchange, or NULL. */
 };
 /* Returns the reason why `hash_header` or `hash_property` is invalid, or NULL. */
 const char *exchange_check_hash(const struct exchange_meta *e);

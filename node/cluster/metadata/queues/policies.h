@@ -26,6 +26,13 @@ enum {
     VHOST_STREAM_STEPS_MAX = 3 * 1000 * 1000,
 };
 
+/* The last eighth of each limit on policies is reserved for administrators, so that the tenants of a virtual
+ * host cannot keep an operator policy out of it. */
+static inline uint64_t policy_limit_for(uint64_t limit, bool leaves_reserve)
+{
+    return limit - (leaves_reserve ? limit / 8 : 0);
+}
+
 /* Returns true for the names of the cluster's own queues. */
 bool queue_name_is_internal(const char *name);
 
@@ -35,7 +42,7 @@ const struct policy *metadata_policy(const struct metadata *m, const char *vhost
 void metadata_each_policy(const struct metadata *m, const char *vhost,
                           void (*each)(void *data, const struct policy *p), void *data);
 /* Returns true if a valid policy, which may replace another, stays within the limits above. */
-bool metadata_policy_fits(const struct metadata *m, const struct policy *p);
+bool metadata_policy_fits(const struct metadata *m, const struct policy *p, bool leaves_reserve);
 /* Returns the most steps that it takes to test all queues and exchanges of a virtual host against all of its
  * patterns. `put` is NULL, or a valid policy that counts as added, or as replacing the one with its name. */
 uint64_t metadata_matching_steps(const struct metadata *m, const char *vhost, const struct policy *put);

@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "node/env/sabotage.h"
 #include "proto/amqp/policy.h"
 #include "proto/error.h"
@@ -53,6 +54,13 @@ const struct policy *metadata_policy(const struct metadata *m, const char *vhost
 {
     const struct policy_entry *p = find(tables_vhost(m->queues, vhost), name, is_operator);
     return p != NULL ? &p->meta : NULL;
+}
+
+const Flotilla__PolicyRecord *tables_policy_record(const struct metadata *m, const struct policy *named)
+{
+    const struct policy_entry *p =
+        find(tables_vhost(m->queues, named->vhost), named->name, named->is_operator);
+    return p != NULL ? p->record : NULL;
 }
 
 void metadata_each_policy(const struct metadata *m, const char *vhost,
@@ -394,20 +402,22 @@ bool metadata_queue_is_stale(const struct metadata *m, uint64_t queue_id)
 /* ---- changes ---- */
 
 static bool fits(const struct metadata *m, const struct vhost_entry *vhost,
-                 const struct policy_entry *replaced, const struct pattern *pattern)
+                 const struct policy_entry *replaced, const struct pattern *pattern, bool leaves_reserve)
 {
     if (vhost == NULL)
         return true;
     uint64_t others = vhost->patterns_cost - (replaced != NULL ? pattern_steps(replaced->pattern) : 0);
-    return vhost->policies.count - (replaced != NULL) < metadata_limit(m, LIMIT_VHOST_POLICIES) &&
-           others + pattern_steps(pattern) <= VHOST_PATTERNS_COST_MAX;
+    return vhost->policies.count - (replaced != NULL) <
+               policy_limit_for(metadata_limit(m, LIMIT_VHOST_POLICIES), leaves_reserve) &&
+           others + pattern_steps(pattern) <= policy_limit_for(VHOST_PATTERNS_COST_MAX, leaves_reserve);
 }
 
-bool metadata_policy_fits(const struct metadata *m, const struct policy *p)
+bool metadata_policy_fits(const struct metadata *m, const struct policy *p, bool leaves_reserve)
 {
     const struct vhost_entry *vhost = tables_vhost(m->queues, p->vhost);
     struct pattern *pattern = pattern_create(p->pattern, NULL);
-    bool is_fitting = pattern != NULL && fits(m, vhost, find(vhost, p->name, p->is_operator), pattern);
+    bool is_fitting =
+        pattern != NULL && fits(m, vhost, find(vhost, p->name, p->is_operator), pattern, leaves_reserve);
     pattern_destroy(pattern);
     return is_fitting;
 }
@@ -496,7 +506,7 @@ static void replace(struct metadata *m, struct vhost_entry *vhost, struct policy
     if (removed != NULL) { /* The settings of queues still point into it. */
         sorted_set_remove(&vhost->policies, removed, compare_rank);
         vhost->patterns_cost -= pattern_steps(removed->pattern);
-        t->bytes -= definition_size(&removed->record->base);
+        holdings_remove(t, &removed->record->base);
         t->policy_count--;
         removed->is_retired = true;
         removed->next_retired = vhost->retired;
@@ -505,7 +515,7 @@ static void replace(struct metadata *m, struct vhost_entry *vhost, struct policy
     if (added != NULL) {
         sorted_set_insert(&vhost->policies, added, compare_rank, added);
         vhost->patterns_cost += pattern_steps(added->pattern);
-        t->bytes += definition_size(&added->record->base);
+        holdings_add(t, &added->record->base);
         t->policy_count++;
         added->generation = vhost->generation;
     }
@@ -520,7 +530,7 @@ int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)
     if (vhost == NULL || (record->is_deleted && removed == NULL))
         return vhost == NULL ? ERR_UNKNOWN_VHOST : ERR_NOT_FOUND;
     struct policy_entry *added = record->is_deleted ? NULL : entry_create(record);
-    if (added != NULL && (added->pattern == NULL || !fits(m, vhost, removed, added->pattern))) {
+    if (added != NULL && (added->pattern == NULL || !fits(m, vhost, removed, added->pattern, false))) {
         int rc = added->pattern == NULL ? ERR_INVALID_CONFIG : ERR_TOO_LARGE;
         policy_entry_destroy(added);
         return rc;

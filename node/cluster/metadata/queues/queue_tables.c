@@ -5,7 +5,9 @@
 #include "node/cluster/metadata/queues/binding_filter.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "node/env/sabotage.h"
+#include "node/security/access_policy.h"
 #include "node/selector/selector.h"
 #include "proto/amqp/arguments.h"
 #include "proto/crc32c.h"
@@ -20,7 +22,7 @@
 
 static void *retain(struct queue_tables *t, const ProtobufCMessage *record)
 {
-    t->bytes += definition_size(record);
+    holdings_add(t, record);
     t->version++;
     return definition_copy(record);
 }
@@ -28,8 +30,21 @@ static void *retain(struct queue_tables *t, const ProtobufCMessage *record)
 /* Accounts for a record that the caller is about to free. */
 static void release(struct queue_tables *t, const ProtobufCMessage *record)
 {
-    t->bytes -= definition_size(record);
+    holdings_remove(t, record);
     t->version++;
+}
+
+/* Most changes of a record leave its policies as they are, and must not pay for compiling them. `former` is
+ * the list before the change. */
+static void compile_policy(struct policy_rules **rules, struct access_policy policy, const char *setting,
+                           const struct queue_setting *former, size_t former_count)
+{
+    const char *former_text = queue_setting_value(former, former_count, setting);
+    if (former_text != NULL && policy.text != NULL && strcmp(former_text, policy.text) == 0)
+        return;
+    policy_rules_destroy(*rules);
+    *rules = strcmp(setting, SETTING_REDRIVE_ALLOW) == 0 ? redrive_policy_compile(policy.text)
+                                                         : access_policy_compile(&policy);
 }
 
 static bool is_name(const char *name)
@@ -213,7 +228,7 @@ void tables_set_binding_author(struct queue_tables *t, struct binding_entry *b,
 {
     release(t, &b->record->base);
     tables_set_author(&b->record->author, author);
-    t->bytes += definition_size(&b->record->base);
+    holdings_add(t, &b->record->base);
     note_author(t, b);
 }
 
@@ -356,6 +371,7 @@ static void exchange_destroy(void *item)
     struct exchange_entry *e = item;
     sorted_set_clear(&e->bindings, binding_destroy);
     flotilla__exchange_record__free_unpacked(e->record, NULL);
+    policy_rules_destroy(e->meta.access_rules);
     free((void *)e->meta.set);
     management_release(&e->meta.management);
     free(e);
@@ -397,6 +413,12 @@ static void adopt_exchange_record(struct queue_tables *t, struct exchange_entry 
     e->meta.hash_property = copy->hash_property[0] != '\0' ? copy->hash_property : NULL;
     e->meta.declaration = (struct declaration){copy->declaration.data, copy->declaration.len};
     e->meta.management = management_decode(copy->management);
+    compile_policy(
+        &e->meta.access_rules,
+        (struct access_policy){ACCESS_POLICY_TOPIC, copy->name,
+                               queue_setting_value(settings, copy->n_settings, SETTING_ACCESS_POLICY)},
+        SETTING_ACCESS_POLICY, e->meta.set, e->meta.set_count);
+    free((void *)e->meta.set);
     e->meta.set = settings;
     e->meta.set_count = copy->n_settings;
     tables_match_exchange(e);
@@ -409,7 +431,6 @@ int tables_update_exchange(struct queue_tables *t, struct exchange_entry *e,
     if (!has_valid_settings(record))
         return ERR_INVALID_CONFIG;
     release(t, &former->base);
-    free((void *)e->meta.set);
     management_release(&e->meta.management);
     tables_unmatch_exchange(e);
     e->generation = 0;
@@ -439,10 +460,10 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
 void tables_renew_exchange(struct queue_tables *t, struct exchange_entry *exchange, uint64_t version,
                            int64_t time_ms)
 {
-    t->bytes -= definition_size(&exchange->record->base);
+    holdings_remove(t, &exchange->record->base);
     exchange->record->renewed_version = version;
     exchange->record->renewed_ms = time_ms;
-    t->bytes += definition_size(&exchange->record->base);
+    holdings_add(t, &exchange->record->base);
 }
 
 static void remove_doomed(struct queue_tables *t, struct removal *removal)
@@ -605,6 +626,12 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.topic_author = q->record->topic_author;
     q->meta.webhook_author = q->record->webhook_author;
     q->meta.dead_letter_author = q->record->dead_letter_author;
+    struct access_policy policy = {ACCESS_POLICY_QUEUE, q->meta.name, q->meta.settings.access_policy};
+    compile_policy(&q->meta.access_rules, policy, SETTING_ACCESS_POLICY, q->meta.set, q->meta.set_count);
+    policy.text = q->meta.settings.redrive_allow_policy;
+    compile_policy(&q->meta.redrive_rules, policy, SETTING_REDRIVE_ALLOW, q->meta.set, q->meta.set_count);
+    free((void *)q->meta.set);
+    q->meta.charged_to = record->charged_to;
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
     q->meta.chosen = 0;
@@ -734,7 +761,6 @@ int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flo
         return rc;
     Flotilla__QueueRecord *former = queue->record; /* `record` may point into it. */
     release(t, &former->base);
-    free((void *)queue->meta.set);
     management_release(&queue->meta.management);
     adopt_record(t, queue, record);
     link_inbox(m, queue);
@@ -747,6 +773,8 @@ static void queue_destroy(void *item)
 {
     struct queue_entry *q = item;
     flotilla__queue_record__free_unpacked(q->record, NULL);
+    policy_rules_destroy(q->meta.access_rules);
+    policy_rules_destroy(q->meta.redrive_rules);
     free((void *)q->meta.set);
     management_release(&q->meta.management);
     free(q->dead_letter_target);
@@ -847,7 +875,7 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
             tables_remove_binding(t, e->bindings.items[e->bindings.count - 1]);
     }
     for (size_t i = 0; i < vhost->policies.count; i++)
-        t->bytes -= definition_size(&((struct policy_entry *)vhost->policies.items[i])->record->base);
+        holdings_remove(t, &((struct policy_entry *)vhost->policies.items[i])->record->base);
     t->policy_count -= vhost->policies.count;
     vhost_destroy(sorted_set_remove(&t->vhosts, vhost->name, compare_vhost));
     t->version++;
@@ -869,6 +897,7 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->attached, NULL);
     sorted_set_clear(&t->with_jobs, NULL);
     sorted_set_clear(&t->groups, definition_free);
+    sorted_set_clear(&t->holdings, free);
     sorted_set_clear(&t->saved_cursors, definition_free);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
@@ -902,10 +931,10 @@ int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord
                                              : NULL;
     if (record->n_settings > 0) {
         sorted_set_insert(&t->groups, record->group, compare_group, definition_copy(&record->base));
-        t->bytes += definition_size(&record->base);
+        holdings_add(t, &record->base);
     }
     if (old != NULL) { /* `record` may point into it. */
-        t->bytes -= definition_size(&old->base);
+        holdings_remove(t, &old->base);
         definition_free(old);
     }
     return 0;

@@ -112,6 +112,7 @@ struct queue_tables {
     bool hides_deletions;                  /* Only for SABOTAGE_DELETION_UNNOTICED. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
     size_t bytes;                          /* The total size of the records. */
+    struct sorted_set holdings;            /* Only shares/holdings.c changes this field and the previous. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
     size_t receipt_count;
 };
@@ -188,6 +189,8 @@ void tables_sync_stream_of(struct metadata *m, const struct topic_meta *topic);
 
 /* ---- policy_tables.c ---- */
 
+/* Returns the record of the policy that has the same virtual host, name and kind, or NULL. */
+const Flotilla__PolicyRecord *tables_policy_record(const struct metadata *m, const struct policy *named);
 /* Adds, replaces or deletes a policy, which makes the objects of its virtual host stale. */
 int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record);
 /* Refreshes the streams, and a first slice of the other objects. It must end each command that can put a

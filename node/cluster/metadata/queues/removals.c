@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/streams.h"
+#include "node/cluster/metadata/shares/holdings.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -37,9 +38,11 @@ static void lift_queue_fence(struct metadata *m, struct queue_entry *q, uint64_t
 {
     /* Measuring a record is slow, and the lowest 7 bits of a varint that is not 0 do not affect its size. */
     bool may_grow = (fence ^ q->record->lifted_fence) > INT8_MAX || q->record->lifted_fence == 0;
-    m->queues->bytes -= may_grow ? definition_size(&q->record->base) : 0;
+    if (may_grow)
+        holdings_remove(m->queues, &q->record->base);
     q->record->lifted_fence = max_u64(q->record->lifted_fence, fence);
-    m->queues->bytes += may_grow ? definition_size(&q->record->base) : 0;
+    if (may_grow)
+        holdings_add(m->queues, &q->record->base);
 }
 
 /* Each node matches policies at its own pace, so the result must not depend on which queues they select. */

@@ -5,7 +5,8 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/security/user_tag.h"
+#include "node/cluster/metadata/shares/holdings.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/minmax.h"
 #include <string.h>
 
@@ -92,8 +93,26 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
     }
 }
 
-enum limit_id metadata_exceeded_limit(const struct metadata *m, const Flotilla__MetadataCommand *change,
-                                      int64_t now_ms)
+struct fullest {
+    struct exceeded_limit limit;
+    double fraction;
+};
+
+static void compare_limit(const struct metadata *m, uint64_t requester, enum limit_id id, uint64_t added,
+                          int64_t now_ms, struct fullest *fullest)
+{
+    const uint64_t limit = metadata_limit(m, id);
+    const struct holding_usage own = holdings_usage(m, requester, id);
+    const double of_table = (double)(metadata_usage(m, id, now_ms) + added) / (double)limit;
+    const double of_share = requester != 0 ? (double)(own.held + added) / (double)max_u64(own.share, 1) : 0;
+    if (of_table > fullest->fraction)
+        *fullest = (struct fullest){{id, false}, of_table};
+    if (of_share > fullest->fraction)
+        *fullest = (struct fullest){{id, of_table <= 1 && fair_holding_is_large(own.held, limit)}, of_share};
+}
+
+struct exceeded_limit metadata_exceeded_limit(const struct metadata *m,
+                                              const Flotilla__MetadataCommand *change, int64_t now_ms)
 {
     static const struct {
         Flotilla__MetadataCommand__CommandCase command;
@@ -102,7 +121,7 @@ enum limit_id metadata_exceeded_limit(const struct metadata *m, const Flotilla__
         {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_VHOST, LIMIT_VHOSTS},
         {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE, LIMIT_QUEUES},
         {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE, LIMIT_TOPIC_QUEUES},
-        {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE, LIMIT_BINDINGS},
+        {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE, LIMIT_BINDINGS}, /* If it has one. */
         {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_EXCHANGE, LIMIT_EXCHANGES},
         {FLOTILLA__METADATA_COMMAND__COMMAND_ADD_BINDING, LIMIT_BINDINGS},
         {FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_GROUP, LIMIT_GROUP_SETTINGS},
@@ -110,66 +129,15 @@ enum limit_id metadata_exceeded_limit(const struct metadata *m, const Flotilla__
         {FLOTILLA__METADATA_COMMAND__COMMAND_PUT_SAVED_CURSOR, LIMIT_SAVED_CURSORS},
         {FLOTILLA__METADATA_COMMAND__COMMAND_PUT_SAVED_CURSOR, LIMIT_USER_SAVED_CURSORS},
     };
-    enum limit_id fullest = LIMIT_STORED_DEFINITION_BYTES;
-    double most =
-        (double)(m->queues->bytes + definition_size(&change->base)) / (double)metadata_limit(m, fullest);
-    for (size_t i = 0; i < sizeof additions / sizeof additions[0]; i++) {
-        enum limit_id id = additions[i].limit;
-        if (additions[i].command != change->command_case)
-            continue;
-        double used = (double)metadata_usage(m, id, now_ms) / (double)metadata_limit(m, id);
-        if (used > most) {
-            most = used;
-            fullest = id;
-        }
-    }
-    return most >= 0.9 ? fullest : LIMIT_IDS; /* Later changes of the batch may have freed a little. */
-}
-
-static double fraction_of(const struct metadata *m, const ProtobufCMessage *record, enum limit_id limit)
-{
-    double count = 1.0 / (double)metadata_limit(m, limit),
-           bytes = (double)definition_size(record) / (double)metadata_limit(m, LIMIT_STORED_DEFINITION_BYTES);
-    return count > bytes ? count : bytes;
-}
-
-static double created_at_exchange(const struct metadata *m, const struct exchange_entry *e, uint64_t creator)
-{
-    double sum = e->record != NULL && e->record->creator == creator
-                     ? fraction_of(m, &e->record->base, LIMIT_EXCHANGES)
-                     : 0;
-    for (size_t i = 0; i < e->bindings.count; i++) {
-        const struct binding_entry *b = e->bindings.items[i];
-        sum += b->record->creator == creator ? fraction_of(m, &b->record->base, LIMIT_BINDINGS) : 0;
-    }
-    return sum;
-}
-
-double metadata_created_definitions(const struct metadata *m, const char *user)
-{
-    const struct queue_tables *t = m->queues;
-    uint64_t creator = user_tag(user);
-    double sum = 0;
-    for (size_t i = 0; i < t->queues.count; i++) {
-        const struct queue_entry *q = t->queues.items[i];
-        if (q->meta.user != NULL && strcmp(metadata_account(m, q->meta.user), user) == 0)
-            sum += fraction_of(m, &q->record->base, LIMIT_QUEUES);
-    }
-    for (size_t i = 0; i < t->vhosts.count; i++) {
-        const struct vhost_entry *vhost = t->vhosts.items[i];
-        for (size_t j = 0; j < vhost->exchanges.count; j++)
-            sum += created_at_exchange(m, vhost->exchanges.items[j], creator);
-    }
-    return sum;
-}
-
-double metadata_created_group_settings(const struct metadata *m, const char *user)
-{
-    uint64_t creator = user_tag(user);
-    double sum = 0;
-    for (size_t i = 0; i < m->queues->groups.count; i++) {
-        const Flotilla__GroupSettingsRecord *record = m->queues->groups.items[i];
-        sum += record->creator == creator ? fraction_of(m, &record->base, LIMIT_GROUP_SETTINGS) : 0;
-    }
-    return sum;
+    const bool lacks_binding = change->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_QUEUE &&
+                               change->create_queue->binding == NULL;
+    struct fullest fullest = {{LIMIT_IDS, false},
+                              0.9}; /* Later changes of the batch may have freed a little. */
+    compare_limit(m, change->requester, LIMIT_STORED_DEFINITION_BYTES, definition_size(&change->base), now_ms,
+                  &fullest);
+    for (size_t i = 0; i < sizeof additions / sizeof additions[0]; i++)
+        if (additions[i].command == change->command_case &&
+            !(additions[i].limit == LIMIT_BINDINGS && lacks_binding))
+            compare_limit(m, change->requester, additions[i].limit, 1, now_ms, &fullest);
+    return fullest.limit;
 }

@@ -1,7 +1,7 @@
 /* The actions for move tasks. A task's handle is its id in hex, followed by the name of its queue. */
+#include "node/service/queues/move_tasks/move_tasks.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/queues.h"
-#include "node/service/queues/move_tasks/move_tasks.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -105,11 +105,12 @@ static void cancel_task(struct sqs_call *call)
 
 /* ---- listing ---- */
 
-static const char *failure_reason(const Flotilla__MoveTaskRecord *task)
+static const char *failure_reason(const struct sqs_call *call, const Flotilla__MoveTaskRecord *task)
 {
     if (task->error == ERR_UNKNOWN_QUEUE)
         return "AWS.SimpleQueueService.NonExistentQueue";
-    return task->error == ERR_NO_ROUTE ? "CouldNotDetermineMessageSource" : task->error_message;
+    return task->error == ERR_NO_ROUTE ? "CouldNotDetermineMessageSource"
+                                       : move_task_texts(call->session, task).error;
 }
 
 static json_t *describe(const struct sqs_call *call, const char *queue, const Flotilla__MoveTaskRecord *task,
@@ -131,7 +132,7 @@ static json_t *describe(const struct sqs_call *call, const char *queue, const Fl
     if (task->state == MOVE_TASK_RUNNING)
         json_object_set_new(entry, "TaskHandle", handle_of(task->id, queue));
     if (task->state == MOVE_TASK_FAILED)
-        json_object_set_new(entry, "FailureReason", json_string(failure_reason(task)));
+        json_object_set_new(entry, "FailureReason", json_string(failure_reason(call, task)));
     if (task->target[0] != '\0')
         json_object_set_new(entry, "DestinationArn", sqs_queue_arn(call, task->target));
     if (task->rate > 0)

@@ -1,12 +1,11 @@
-/* Applies the user's share of the metadata's space to new queues, exchanges and bindings
- * (session/creators.h).
+/* Applies the user's shares of memory, of a topic's queues and of the cost of routing to new queues and
+ * bindings (session/creators.h).
  *
  * A key is a letter for the kind, and then strings with their terminating zeros. A binding's arguments
  * follow, each as a struct argument_sizes and its bytes. */
 #include "node/base/hash.h"
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/shares/state_memory.h"
-#include "node/cluster/metadata/shares/usage.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/service/queues/definitions/definition_op.h"
@@ -14,7 +13,7 @@
 #include "node/session/sessions.h"
 #include <sys/param.h>
 
-enum { RECORD_BYTES = 64 }; /* The estimated size of a record without its texts. */
+enum definition_kind { DEFINITION_QUEUE = 'q', DEFINITION_BINDING = 'b' };
 
 struct argument_sizes {
     size_t key, value;
@@ -74,13 +73,7 @@ static bool exists(const void *metadata, const void *key, size_t key_size)
     const char *name = next_text(&at);
     if (*kind == DEFINITION_BINDING)
         return binding_exists(metadata, vhost, name, at, kind + key_size);
-    return *kind == DEFINITION_QUEUE ? metadata_queue(metadata, vhost, name) != NULL
-                                     : metadata_exchange(metadata, vhost, name) != NULL;
-}
-
-static double owned(const void *metadata, const char *user)
-{
-    return metadata_created_definitions(metadata, user);
+    return metadata_queue(metadata, vhost, name) != NULL;
 }
 
 static struct bytes key_of(const struct definition_op *op, enum definition_kind kind)
@@ -92,56 +85,6 @@ static struct bytes key_of(const struct definition_op *op, enum definition_kind 
     if (kind == DEFINITION_BINDING)
         put_binding(&key, &op->binding);
     return key;
-}
-
-/* `bytes` is the size of the texts that the key does not contain. */
-static int require_share(struct definition_op *op, enum definition_kind kind, size_t bytes)
-{
-    if (!creators_apply(op->session))
-        return 0;
-    const struct definition_counts n = metadata_definition_counts(op_metadata(op));
-    struct bytes key = key_of(op, kind);
-    static const enum limit_id shared_limits[] = {[DEFINITION_QUEUE] = LIMIT_QUEUES,
-                                                  [DEFINITION_EXCHANGE] = LIMIT_EXCHANGES,
-                                                  [DEFINITION_BINDING] = LIMIT_BINDINGS};
-    enum limit_id limit = shared_limits[kind];
-    size_t count = metadata_usage(op_metadata(op), limit, 0);
-    size_t count_max = metadata_limit(op_metadata(op), limit);
-    double bytes_max = (double)metadata_limit(op_metadata(op), LIMIT_STORED_DEFINITION_BYTES);
-    const struct charged_creation creation = {
-        .kind = CREATES_DEFINITION,
-        .limit = (double)count / (double)count_max > (double)n.bytes / bytes_max
-                     ? limit
-                     : LIMIT_STORED_DEFINITION_BYTES,
-        .key = key.data,
-        .key_size = key.size,
-        .cost = MAX(1.0 / (double)count_max, (double)(RECORD_BYTES + bytes + key.size) / bytes_max),
-        .used = MAX((double)count / (double)count_max, (double)n.bytes / bytes_max),
-        .exists = exists,
-        .owned = owned,
-        .context = op_metadata(op)};
-    bool is_admitted = creators_admit(op->session, &creation);
-    bytes_close(&key);
-    return is_admitted ? 0
-                       : op_fail(op, ERR_TOO_LARGE,
-                                 "%s '%s': the user has its share of the limit %s, %s or metadata_bytes; "
-                                 "delete unused ones",
-                                 op->kind, op->name, limit_spec(limit)->name,
-                                 limit_spec(LIMIT_STORED_DEFINITION_BYTES)->name);
-}
-
-int op_require_share(struct definition_op *op, enum definition_kind kind)
-{
-    if (kind == DEFINITION_QUEUE)
-        return require_share(op, kind,
-                             op->queue.declaration.size + management_bytes(&op->queue.management) +
-                                 queue_settings_bytes(op->queue.settings, op->queue.setting_count));
-    const struct exchange_meta *e = &op->exchange;
-    return require_share(op, kind,
-                         kind == DEFINITION_EXCHANGE
-                             ? e->declaration.size + management_bytes(&e->management) +
-                                   queue_settings_bytes(e->set, e->set_count)
-                             : 0);
 }
 
 static const double memory_scale_bytes = 0x1p42; /* Only a scale, because no table limits these queues. */
@@ -174,45 +117,6 @@ int op_require_share_of_memory(struct definition_op *op, const char *topic)
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);
     return is_admitted ? 0 : op_fail(op, ERR_TOO_LARGE, "queue '%s': %s", op->name, message);
-}
-
-/* Returns the size of a list after the changes. */
-static size_t changed_bytes(const struct queue_setting *set, size_t count,
-                            const struct queue_setting *changes, size_t change_count)
-{
-    size_t bytes = queue_settings_bytes(changes, change_count);
-    for (size_t i = 0; i < count; i++) {
-        bool is_kept = true;
-        for (size_t k = 0; k < change_count; k++)
-            is_kept &= strcmp(set[i].name, changes[k].name) != 0;
-        bytes += is_kept ? queue_settings_bytes(&set[i], 1) : 0;
-    }
-    return bytes;
-}
-
-static size_t changed_attribute_bytes(const struct management *m, const struct management *change)
-{
-    return changed_bytes(m->attributes, m->attribute_count, change->attributes, change->attribute_count);
-}
-
-int op_require_share_of_exchange(struct definition_op *op, const struct exchange_meta *e)
-{
-    size_t before = queue_settings_bytes(e->set, e->set_count) + management_bytes(&e->management);
-    size_t after = changed_bytes(e->set, e->set_count, op->exchange.set, op->exchange.set_count) +
-                   changed_attribute_bytes(&e->management, &op->exchange.management);
-    return after <= before ? 0 : require_share(op, DEFINITION_EXCHANGE, after);
-}
-
-int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q)
-{
-    const struct queue_setting *changes = op->alter.changes;
-    size_t before = queue_settings_bytes(q->set, q->set_count) + management_bytes(&q->management);
-    size_t after = changed_bytes(q->set, q->set_count, changes, op->alter.count) +
-                   changed_attribute_bytes(&q->management, &op->alter.management);
-    bool only_pauses = op->alter.count == 1 && strcmp(changes[0].name, "paused") == 0 &&
-                       management_is_empty(&op->alter.management);
-    return after <= before || only_pauses ? 0
-                                          : require_share(op, DEFINITION_QUEUE, q->declaration.size + after);
 }
 
 static bool exists_for_op(const void *op, const void *key, size_t key_size)

@@ -211,7 +211,7 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
                    : op_fail(op, denial, "the Policy of %s '%s' denies the right to %s", type, name, verb);
     if (resource == ACL_CLUSTER)
         return op_fail(op, denial, "user %s lacks the right to %s on the cluster", session->user, verb);
-    if (resource == ACL_TOPIC || resource == ACL_GROUP || resource == ACL_SUBJECT)
+    if (!acl_resource_is_scoped(resource))
         return op_fail(op, denial, "user %s lacks the right to %s on %s '%s'", session->user, verb, type,
                        name);
     char cause[SOURCE_DENIAL_SIZE];
@@ -318,7 +318,8 @@ void op_begin_change(struct definition_op *op, const char *operation, const char
         acl_scoped_name(op->vhost, op->name, scoped);
     op->changes++;
     op->change.author = author_of(op->session, &op->author);
-    if (creators_requester(op->session) != NULL) /* `change` may outlive the session. */
+    creators_charge(op->session, &op->change);
+    if (op->change.requester != NULL) /* `change` may outlive the session. */
         op->change.requester = strcpy(op->requester, op->session->account);
     op->audit = access_change_begin(op->session, operation, op->kind,
                                     op->vhost[0] != '\0' ? scoped : op->name, detail);

@@ -203,18 +203,13 @@ int op_check_owner(struct definition_op *op, const struct queue_meta *q);
 #define COSTLY_BINDINGS_ADVICE                                                                               \
     "remove bindings that have headers, selectors, many wildcards or an exchange as their destination"
 
-enum definition_kind { DEFINITION_QUEUE = 'q', DEFINITION_EXCHANGE = 'e', DEFINITION_BINDING = 'b' };
-/* Returns 0, or ERR_TOO_LARGE if creating the call's object would exceed the user's share. */
-int op_require_share(struct definition_op *op, enum definition_kind kind);
-/* Does the same for the memory of a new queue that is attached to `topic`, or transient if that is NULL. */
+/* These return 0, or ERR_TOO_LARGE if the call's new object would exceed one of the user's shares. The first
+ * is for the memory of a queue that is attached to `topic`, or transient if that is NULL. */
 int op_require_share_of_memory(struct definition_op *op, const char *topic);
-/* Does the same for the queues that are attached to a topic, which may be NULL. */
+/* For the queues that are attached to a topic, which may be NULL. */
 int op_require_share_of_topic(struct definition_op *op, const char *topic);
-/* These two do the same for the call's changes to the settings of `q`, and for its binding, which has this
- * binding_cost. */
-int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);
+/* For a binding with this binding_cost. */
 int op_require_share_of_routing(struct definition_op *op, uint64_t cost);
-int op_require_share_of_exchange(struct definition_op *op, const struct exchange_meta *e); /* Likewise. */
 
 /* Makes the caller the author of an existing binding whose author has lost its right. Returns OP_PENDING,
  * after which the call is evaluated again, or 0 if there is nothing to do. */

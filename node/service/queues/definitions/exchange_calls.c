@@ -48,8 +48,8 @@ static bool check_document(const struct definition_op *op, const struct queue_se
     if (s->value != NULL && strcmp(s->name, SETTING_DELIVERY_POLICY) == 0)
         return delivery_policy_parse_default(&policy, s->value, error) == 0;
     return s->value == NULL || strcmp(s->name, SETTING_ACCESS_POLICY) != 0 ||
-           policy_check_change(op->session, &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, s->value},
-                               error);
+           policy_check_change(op->session, op->vhost,
+                               &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, s->value}, error);
 }
 
 static bool is_named(const struct queue_setting *set, size_t count, const char *name)
@@ -96,8 +96,6 @@ static int create_exchange(struct definition_op *op)
         rc = op_check_matching_time(op, false);
     if (rc == 0)
         rc = op_delete_former_originals(op);
-    if (rc == 0)
-        rc = op_require_share(op, DEFINITION_EXCHANGE);
     if (rc != 0)
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s%s", exchange_type_name(e->type),
@@ -176,8 +174,7 @@ static int evaluate_alter(struct definition_op *op)
     if (queue_settings_difference(e->set, e->set_count, change->set, change->set_count) == NULL &&
         !management_differs(&e->management, &change->management))
         return op_unchanged(op);
-    if ((rc = op_require(op, ACL_ALTER, ACL_EXCHANGE, op->name)) != 0 || (rc = check_settings(op, e)) != 0 ||
-        (rc = op_require_share_of_exchange(op, e)) != 0)
+    if ((rc = op_require(op, ACL_ALTER, ACL_EXCHANGE, op->name)) != 0 || (rc = check_settings(op, e)) != 0)
         return rc;
     op_describe_settings(change->set, change->set_count, detail);
     management_describe(&change->management, detail, sizeof detail);
@@ -274,7 +271,7 @@ static void describe_binding(const struct binding_meta *b, char detail[AUDITED_D
              b->argument_count);
 }
 
-static int check_arguments(struct definition_op *op)
+int op_check_new_binding(struct definition_op *op)
 {
     const struct binding_meta *b = &op->binding;
     enum exchange_type type = metadata_exchange(op_metadata(op), op->vhost, b->source)->type;
@@ -308,14 +305,6 @@ static int check_arguments(struct definition_op *op)
             "routing in vhost '%s' would take too long (the limit routing_cost); " COSTLY_BINDINGS_ADVICE,
             op->vhost);
     return op_require_share_of_routing(op, cost);
-}
-
-int op_check_new_binding(struct definition_op *op)
-{
-    int rc = check_arguments(op);
-    return rc != 0 || metadata_has_binding(op_metadata(op), op->vhost, &op->binding)
-               ? rc
-               : op_require_share(op, DEFINITION_BINDING);
 }
 
 static bool is_subscription(const struct definition_op *op, const struct binding_meta *b)

@@ -4,7 +4,6 @@
 #include "node/service/queues/definitions/delivery_policy.h"
 #include "node/service/queues/result_address.h"
 #include "node/service/removal/removal.h"
-#include "node/session/policy_access.h"
 #include "proto/error.h"
 #include <sodium.h>
 #include <stdio.h>

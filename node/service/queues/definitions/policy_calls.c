@@ -1,10 +1,10 @@
 /* Sets, deletes and shows policies; see policies.h. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/queues/policies.h"
-#include "node/security/access_policy.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/definitions/policies.h"
+#include "node/session/creators.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -84,37 +84,14 @@ static int require_destination(struct definition_op *op)
     return op_require_dead_letter_exchange(op, exchange, policy_value(op->policy, "dead-letter-routing-key"));
 }
 
-struct unreadable_search {
-    const struct definition_op *op;
-    struct pattern *pattern;
-    const struct queue_meta *found;
-};
-
-static void check_readable(void *data, const struct queue_meta *q)
+/* Without a subject, each queue has the one of its name. Only a rule for all names covers the name "*". */
+static int require_schemas(struct definition_op *op)
 {
-    struct unreadable_search *s = data;
-    if (s->found != NULL || q->settings.access_policy == NULL)
-        return;
-    const struct policy_subject subject = queue_policy_subject(q);
-    struct pattern_name name;
-    pattern_name_init(&name, q->name);
-    if ((s->op->policy->targets & policy_target_of(&subject)) != 0 && pattern_matches(s->pattern, &name) &&
-        !queue_policy_permits(s->op->session, q, ACL_READ))
-        s->found = q;
-}
-
-/* A policy can turn the messages of its queues into dead letters, and no right overrides a queue's Policy. */
-static int require_readable_queues(struct definition_op *op)
-{
-    struct unreadable_search s = {op, pattern_create(op->policy->pattern, NULL), NULL};
-    metadata_each_queue_of_vhost(op_metadata(op), op->vhost, check_readable, &s);
-    pattern_destroy(s.pattern);
-    if (s.found == NULL)
+    const char *level = policy_value(op->policy, "schema-validation");
+    const char *subject = policy_value(op->policy, "schema-subject");
+    if (subject == NULL && (level == NULL || strcmp(level, "none") == 0))
         return 0;
-    return op_confirm(op, op_fail(op, ERR_QUEUE_DENIED,
-                                  "%s '%s' selects queue '%s', whose Policy denies the right to read; change "
-                                  "the pattern or that Policy",
-                                  op->kind, op->name, s.found->name));
+    return op_require(op, ACL_READ, ACL_SCHEMA, subject != NULL ? subject : ACL_WILDCARD);
 }
 
 bool view_shows_policies(const struct session *session, const char *vhost)
@@ -148,22 +125,31 @@ static void describe(const struct policy *p, char detail[AUDITED_DETAIL_SIZE])
         strcpy(detail + AUDITED_DETAIL_SIZE - sizeof "...", "...");
 }
 
+static bool leaves_reserve(const struct definition_op *op)
+{
+    return creators_requester(op->session) != NULL;
+}
+
 /* A virtual host that is above the limit can still simplify its policies. */
 static bool makes_matching_too_long(const struct definition_op *op)
 {
     const struct metadata *m = op_metadata(op);
     uint64_t all = metadata_matching_steps(m, op->vhost, op->policy);
     uint64_t streams = metadata_stream_steps(m, op->vhost, op->policy);
-    return (all > VHOST_MATCHING_STEPS_MAX && all > metadata_matching_steps(m, op->vhost, NULL)) ||
-           (streams > VHOST_STREAM_STEPS_MAX && streams > metadata_stream_steps(m, op->vhost, NULL));
+    return (all > policy_limit_for(VHOST_MATCHING_STEPS_MAX, leaves_reserve(op)) &&
+            all > metadata_matching_steps(m, op->vhost, NULL)) ||
+           (streams > policy_limit_for(VHOST_STREAM_STEPS_MAX, leaves_reserve(op)) &&
+            streams > metadata_stream_steps(m, op->vhost, NULL));
 }
 
 int op_check_matching_time(struct definition_op *op, bool is_stream)
 {
     const struct metadata *m = op_metadata(op);
     if (op->session->is_internal ||
-        (metadata_matching_steps(m, op->vhost, NULL) <= VHOST_MATCHING_STEPS_MAX &&
-         (!is_stream || metadata_stream_steps(m, op->vhost, NULL) <= VHOST_STREAM_STEPS_MAX)))
+        (metadata_matching_steps(m, op->vhost, NULL) <=
+             policy_limit_for(VHOST_MATCHING_STEPS_MAX, leaves_reserve(op)) &&
+         (!is_stream || metadata_stream_steps(m, op->vhost, NULL) <=
+                            policy_limit_for(VHOST_STREAM_STEPS_MAX, leaves_reserve(op)))))
         return 0;
     return op_confirm(op, op_fail(op, ERR_TOO_LARGE,
                                   "the policies of vhost '%s' would take too long to match one more %s; "
@@ -181,22 +167,22 @@ static int evaluate_put(struct definition_op *op)
         return rc;
     if ((rc = policy_check(p, NULL, &error)) != 0)
         return op_fail(op, rc, "%s '%s': %s", op->kind, op->name, error_describe(&error));
-    if ((rc = require_destination(op)) != 0)
+    if ((rc = require_destination(op)) != 0 || (rc = require_schemas(op)) != 0)
         return rc;
     if (!metadata_has_vhost(op_metadata(op), op->vhost))
         return op_missing(op, ERR_UNKNOWN_VHOST, op->vhost);
     const struct policy *former = existing(op);
     if (former != NULL && policies_are_equal(former, p))
         return op_unchanged(op);
-    if (!metadata_policy_fits(op_metadata(op), p) || makes_matching_too_long(op))
+    if (!metadata_policy_fits(op_metadata(op), p, leaves_reserve(op)) || makes_matching_too_long(op))
         return op_confirm(op,
                           op_fail(op, ERR_TOO_LARGE,
                                   "vhost '%s' would have more than %d policies (the limit vhost_policies), "
                                   "or patterns that take too "
                                   "long to match its queues, streams and exchanges; delete or simplify some",
-                                  op->vhost, (int)metadata_limit(op_metadata(op), LIMIT_VHOST_POLICIES)));
-    if ((rc = require_readable_queues(op)) != 0)
-        return rc;
+                                  op->vhost,
+                                  (int)policy_limit_for(metadata_limit(op_metadata(op), LIMIT_VHOST_POLICIES),
+                                                        leaves_reserve(op))));
     describe(p, detail);
     (former == NULL ? op_begin_creation : op_begin_change)(op, "set-policy", detail);
     cluster_put_policy(op->service->cluster, &op->change, p, false, op_on_changed);

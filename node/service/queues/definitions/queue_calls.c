@@ -545,8 +545,8 @@ static int keep_queue(struct definition_op *op, const struct queue_meta *q)
 static int create_queue(struct definition_op *op, const struct queue_settings *settings)
 {
     const struct topic_meta *topic = NULL;
-    int rc = op_require_share(op, DEFINITION_QUEUE);
-    if (rc == 0 && (settings->topic != NULL || is_transient(&op->queue)))
+    int rc = 0;
+    if (settings->topic != NULL || is_transient(&op->queue))
         rc = op_require_share_of_memory(op, settings->topic);
     if (rc == 0)
         rc = op_require_share_of_topic(op, settings->topic);
@@ -794,8 +794,7 @@ static int alter_queue(struct definition_op *op, const struct queue_meta *q)
     if (abandoned == 0 && !changes_anything(op, q))
         return op_unchanged(op);
     struct stored_settings stored;
-    if ((rc = op_require_share_of_settings(op, q)) != 0 ||
-        (rc = encrypt_settings(op, op->alter.changes, op->alter.count, &stored)) != 0)
+    if ((rc = encrypt_settings(op, op->alter.changes, op->alter.count, &stored)) != 0)
         return rc;
     op_describe_settings(op->alter.changes, op->alter.count, detail);
     management_describe(&op->alter.management, detail, sizeof(detail));

@@ -128,6 +128,12 @@ static const struct queue_meta *find_queue(struct inspect_op *op, uint64_t queue
     return q;
 }
 
+/* The number of messages that match such a scan reveals their content. */
+static bool filters_by_content(const struct scan *scan)
+{
+    return (scan->selector != NULL && scan->selector[0] != '\0') || scan->dead_queue != NULL;
+}
+
 /* Works like find_queue for the call's queue, and also checks the session's rights. */
 static const struct queue_meta *access_queue(struct inspect_op *op)
 {
@@ -138,6 +144,10 @@ static const struct queue_meta *access_queue(struct inspect_op *op)
     if (status != 0)
         finish(op, status, "user '%s' may not %s queue '%s' in vhost '%s'", op->session->user,
                acl_operation_name(op->right), q->name, q->vhost);
+    else if (op->right != ACL_READ && filters_by_content(&op->scan) &&
+             (status = authorize_queue(op->session, NULL, ACL_READ, q->vhost, q->name)) != 0)
+        finish(op, status, "user '%s' may not read queue '%s' in vhost '%s', which a filter needs",
+               op->session->user, q->name, q->vhost);
     else if (queue_check_owner(op->session, q) != 0)
         finish(op, ERR_QUEUE_LOCKED, "queue '%s' in vhost '%s' is exclusive to another connection", q->name,
                q->vhost);
@@ -210,14 +220,13 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
         sum->obstacles.transaction = part->transaction_obstacle;
 }
 
-/* Keys and error texts reveal parts of messages, so the right to describe the queue is not enough. */
 static void add_message_details(struct inspect_op *op, const Flotilla__QueueStats *part)
 {
     struct queue_stats *sum = &op->req->stats;
     if (part->hot_key[0] == '\0' && part->last_error_ms == 0)
         return;
     const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), op->queue_id);
-    if (q == NULL || !permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
+    if (q == NULL || !queue_shows_message_texts(op->session, q))
         return;
     if (sum->hot_key[0] == '\0')
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);

@@ -8,6 +8,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/session/access.h"
 #include "node/session/author.h"
+#include "node/session/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -86,6 +87,7 @@ static void store(struct call *c, Flotilla__MoveTaskRecord *task, const char *op
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(c->req->vhost, c->req->queue, scoped);
     c->audit = access_change_begin(c->session, operation, "queue", scoped, task->target);
+    creators_charge(c->session, &c->change);
     cluster_submit(c->session->service->cluster, &c->change,
                    METADATA_COMMAND(PUT_MOVE_TASK, .put_move_task = task), on_stored);
 }
@@ -299,4 +301,13 @@ void move_task_abort(const struct session *session, struct move_task_req *req, u
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb)
 {
     begin(&(struct call){session, req, .kind = CALL_DESCRIBE}, cb);
+}
+
+struct move_task_texts move_task_texts(const struct session *session, const Flotilla__MoveTaskRecord *task)
+{
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(session->service), task->queue_id);
+    if (q != NULL && queue_shows_message_texts(session, q))
+        return (struct move_task_texts){task->selector, task->error_message};
+    return (struct move_task_texts){task->selector[0] != '\0' ? QUEUE_SETTING_HIDDEN : "",
+                                    task->error != 0 ? error_text(task->error) : ""};
 }

@@ -55,6 +55,13 @@ void move_task_abort(const struct session *session, struct move_task_req *req, u
 /* Sets `queue_id`, and `stats` if a task is active. It needs the right to describe the queue. */
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb);
 
+/* The texts of a task that may quote a message. Each is empty if the task has none. */
+struct move_task_texts {
+    const char *selector, *error;
+};
+/* Returns them as the session may see them. They live as long as the task. */
+struct move_task_texts move_task_texts(const struct session *session, const Flotilla__MoveTaskRecord *task);
+
 /* Returns the number of messages that a task has taken from a queue with these counts. They are unused, and
  * may be NULL, if the task has ended. */
 uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats);

@@ -2,6 +2,7 @@
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
+#include "node/security/access_policy.h"
 #include "node/service/forwarding.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
@@ -151,7 +152,7 @@ static const char *check_wrapping(const struct service *service, const struct qu
 static bool policies_admit(const struct service *service, const struct subscription *s,
                            const struct queue_meta *q)
 {
-    return queue_admits_topic(service, q, s->topic) &&
+    return policy_rules_admit(q->access_rules, s->topic) &&
            topic_admits_receiver(service, s->vhost, s->topic, true);
 }
 
@@ -186,6 +187,7 @@ static int add_queue(struct placing *p, const struct subscription *s, const stru
     const struct service *service = p->f->service;
     if (q == NULL)
         return ERR_NO_ROUTE;
+    p->placement->routing_cost += policy_rules_cost(q->access_rules);
     if (!policies_admit(service, s, q))
         return attempt_reject(p->attempt, ERR_QUEUE_DENIED,
                               "a Policy keeps the messages of topic '%s' from queue '%s'", s->topic, q->name);

@@ -114,6 +114,7 @@ void publisher_message_free(struct publisher_message *m)
     }
 
     free(m->outcome.message);
+    free(m->outcome.exchange);
     free(m->copy);
     free(m->verdict);
     bytes_close(&m->recipients);
@@ -266,15 +267,23 @@ static struct publish_result result_of(const struct publisher_message *m)
     return result;
 }
 
-static void report_unroutable(struct queue_router *r, const struct publisher_message *m)
+static void report_unroutable(const struct publisher *p, const struct publisher_message *m)
 {
+    struct queue_router *r = p->router;
+    const char *exchange = m->outcome.exchange != NULL ? m->outcome.exchange : "";
     char quoted[2 * sizeof r->unroutable.reason];
     r->unroutable.time_ms = env_now_ms(r->env);
-    snprintf(r->unroutable.reason, sizeof r->unroutable.reason, "%s",
-             m->outcome.message != NULL ? m->outcome.message : error_text(ERR_NO_ROUTE));
+    /* The alert is for users who may read no messages, so only the log has the routing key. */
+    if (exchange[0] != '\0')
+        snprintf(r->unroutable.reason, sizeof r->unroutable.reason,
+                 "exchange '%s' in vhost '%s' has no route for them", exchange, p->vhost);
+    else
+        snprintf(r->unroutable.reason, sizeof r->unroutable.reason,
+                 "their queue in vhost '%s' does not exist", p->vhost);
     LOG_LIMITED(&r->unroutable.log, r->unroutable.time_ms, "", r->service->logger, LOG_WARN,
                 "dropped a published message that has no route", "detail=%s",
-                logger_quote(quoted, sizeof quoted, r->unroutable.reason));
+                logger_quote(quoted, sizeof quoted,
+                             m->outcome.message != NULL ? m->outcome.message : error_text(ERR_NO_ROUTE)));
 }
 
 static void count_outcome(struct queue_router *r, const struct publisher_message *m)
@@ -294,7 +303,7 @@ static void report_message(struct publisher *p, struct publisher_message *m)
     if (m->claim_role != CLAIM_REPEATED)
         count_outcome(p->router, m);
     if (m->outcome.status == ERR_NO_ROUTE && result_of(m).status == 0)
-        report_unroutable(p->router, m);
+        report_unroutable(p, m);
 
     if (sm_is_any(&m->state, HELD_STATES))
         publisher_stop_message_waits(p);

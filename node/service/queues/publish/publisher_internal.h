@@ -85,7 +85,8 @@ struct publisher_message {
     /* What is known so far. The fields are as in struct publish_result. */
     struct {
         int status;
-        char *message; /* NULL without an error. */
+        char *message;  /* NULL without an error. */
+        char *exchange; /* Set if routing has failed with ERR_NO_ROUTE, or else NULL. */
         enum stream_rejection rejection;
         bool is_duplicate;
         int64_t offset;

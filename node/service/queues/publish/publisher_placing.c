@@ -185,10 +185,17 @@ static void claim(struct publisher *p, const struct publication *pub, const stru
 
 static void on_turn(struct pace *pace);
 
-/* Returns true if the publisher may place another message. Otherwise starts to wait for that. */
-static bool pay(struct publisher *p)
+/* A publisher pays for its messages before it places further ones. Many send only one, as a call of the API
+ * does. The first therefore waits while the event loop is busy, and is charged immediately. */
+static bool is_first(const struct publisher_message *m)
 {
-    if (p->unpaid_cost <= UNPAID_COST_MAX)
+    return m->sequence == 1;
+}
+
+/* Returns true if the publisher may place the message. Otherwise starts to wait for that. */
+static bool pay(struct publisher *p, const struct publisher_message *m)
+{
+    if (p->unpaid_cost <= UNPAID_COST_MAX && !is_first(m))
         return true;
     p->pace.owner = turn_owner_of(p->session->account);
     if (publisher_is_waiting(p) || !pace_spend(p->router->env, &p->pace, p->unpaid_cost, on_turn))
@@ -207,7 +214,10 @@ static int find_placement(struct publisher *p, const struct publisher_message *m
     uint64_t cost = placement->routing_cost + placement->envelope_bytes / 2 +
                     placement->decline_count * DECLINE_COST +
                     placement->target_count * (TARGET_COST + placement->size / 2);
-    if (cost > ORDINARY_COST + placement->size / 2)
+    const bool is_costly = cost > ORDINARY_COST + placement->size / 2;
+    if (is_costly && is_first(m))
+        pace_charge(p->router->env, cost);
+    else if (is_costly)
         p->unpaid_cost += cost;
     return status;
 }
@@ -230,7 +240,7 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
         return true;
     }
 
-    if (!may_route(p, m) || !pay(p))
+    if (!may_route(p, m) || !pay(p, m))
         return false;
 
     struct placement placement;
@@ -259,6 +269,8 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
     if (status == 0 && !publisher_reserve_copies(p, m, &placement))
         return false;
 
+    if (status == ERR_NO_ROUTE && m->outcome.exchange == NULL)
+        m->outcome.exchange = memory_strdup(pub->exchange);
     if (status == 0)
         store(m, pub, &placement);
     else

@@ -35,9 +35,8 @@ static const char *policy_with(const char *statement)
 
 static void test_statement_is_enforced_or_rejected(void **state)
 {
-    static const struct access_policy_caller callers[] = {
-        {false, NULL}, {true, NULL}, {true, "t1"}, {true, "other"}};
-    /* For each caller, whether it may send; or a word of the rejection. */
+    /* Whether a client without TLS, one with TLS, topic t1 and another topic may send; or a word of the
+     * rejection. */
     static const char *const cases[][2] = {
         {ALLOW SEND, "1111"},
         {ALLOW SEND SOURCE("ArnEquals"), "1110"},
@@ -48,6 +47,12 @@ static void test_statement_is_enforced_or_rejected(void **state)
         {DENY SEND ",'Resource':'arn:aws:sqs:r:0:other'", "1111"},
         {DENY "'Action':'sqs:Send*','Resource':'arn:aws:sqs:*'", "0000"},
         {DENY "'NotAction':'sqs:Send*'", "1111"},
+        {DENY "'Action':'SQS:s?nd*Me*s*'", "0000"},
+        {DENY SEND ",'Condition':{'ArnLike':{'aws:SourceArn':['arn:aws:sqs:*','arn:*:s?s:::*th?r']}}",
+         "1110"},
+        {DENY SEND
+         ",'Condition':{'ArnLike':{'aws:SourceArn':'arn:*'},'ArnNotLike':{'aws:SourceArn':'arn::sns:::t?'}}",
+         "1110"},
         {DENY "'Action':'sqs:DeleteQueue'", "PurgeQueue"},
         {DENY "'Action':'sqs:Snd'", "cannot be denied"},
         {DENY SEND ",'Conditions':{}", "unknown element"},
@@ -66,9 +71,13 @@ static void test_statement_is_enforced_or_rejected(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct access_policy policy = {ACCESS_POLICY_QUEUE, "q", policy_with(cases[i][0])};
         struct error error = {0};
+        struct policy_rules *rules = access_policy_compile(&policy);
         if (access_policy_check(&policy, &error))
-            for (size_t k = 0; k < 4; k++)
-                error.message[k] = access_policy_denied(&policy, &callers[k]) & 1u << ACL_WRITE ? '0' : '1';
+            snprintf(error.message, sizeof error.message, "%d%d%d%d",
+                     !(policy_rules_denied(rules, false) & 1u << ACL_WRITE),
+                     !(policy_rules_denied(rules, true) & 1u << ACL_WRITE), policy_rules_admit(rules, "t1"),
+                     policy_rules_admit(rules, "other"));
+        policy_rules_destroy(rules);
         if (strstr(error.message, cases[i][1]) == NULL)
             fail_msg("%s: %s", cases[i][0], error.message);
     }

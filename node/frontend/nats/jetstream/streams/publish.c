@@ -8,6 +8,7 @@
 #include "node/service/forwarding.h"
 #include "node/service/name_gate.h"
 #include "node/service/queues/publish/publisher.h"
+#include "node/session/authorize.h"
 #include "node/session/pools.h"
 #include "proto/error.h"
 #include "proto/queue/stream_record.h"
@@ -43,12 +44,14 @@ static void send_error(struct service *s, const char *inbox, const char *stream,
     js_send_json(s, inbox, response);
 }
 
-static void send_failure(struct service *s, const struct pending_ack *ack,
+static void send_failure(const struct session *session, const struct pending_ack *ack,
                          const struct publish_result *result)
 {
     struct js_error error;
     if (result->rejection == REJECTED_LAST_ID)
-        js_error_set(&error, JS_WRONG_LAST_ID, "wrong last msg ID: %s", result->message);
+        js_error_set(&error, JS_WRONG_LAST_ID, "wrong last msg ID: %s",
+                     authorize_permits(session, ACL_READ, ACL_TOPIC, ack->stream) ? result->message
+                                                                                  : "(hidden)");
     else if (result->rejection == REJECTED_MESSAGES)
         js_error_set(&error, JS_STORE_FAILED, "maximum messages exceeded");
     else if (result->rejection == REJECTED_BYTES)
@@ -61,7 +64,7 @@ static void send_failure(struct service *s, const struct pending_ack *ack,
         js_error_set(&error, JS_MESSAGE_TOO_LARGE, "%s", result->message);
     else
         js_error_from_status(&error, result->status, result->message);
-    send_error(s, ack->inbox, ack->stream, &error);
+    send_error(session->service, ack->inbox, ack->stream, &error);
 }
 
 /* This runs for every message, so it avoids the JSON library. A topic's name needs no escaping. */
@@ -116,7 +119,7 @@ static void on_completed(void *data, const struct publish_result *result)
     if (result->status == 0)
         send_ack(js->service, ack, result);
     else
-        send_failure(js->service, ack, result);
+        send_failure(p->client->session, ack, result);
     free(ack);
 }
 
