@@ -338,6 +338,8 @@ if(NOT FLOTILLA_SANITIZE)
   test(hostile/mixed LONG SIMULATED COMMAND hostile --together --connections 128 --only "@(${mixed})/rights")
   test(hostile/crowd LONG SIMULATED COMMAND hostile --connections 7000 --only "@(native/metadata|kafka/Fetch)/@(small|many)/rights")
   test(hostile/sabotage LONG SIMULATED COMMAND hostile --sabotage --only native/fetch/large-batches/rights)
+  test(hostile/stored LONG SIMULATED COMMAND hostile --stored 1..24)
+  test(hostile/stored_sabotage LONG SIMULATED COMMAND hostile --stored 1 --sabotage)
   test(hostile/sample SIMULATED COMMAND hostile --connections 64 --only "@(native/fetch/small/rights|kafka/JoinGroup/long/none)")
 endif()
 

@@ -221,10 +221,16 @@ static void create_huge_record(struct access_node *node)
     assert_true(response->status == NULL || response->status->error == 0);
 }
 
+json_t *arguments_plain(const struct api_operation *o)
+{
+    json_t *plain = plain_object(o, o->parameters);
+    json_object_update_new(plain, plain_object(o, o->body));
+    return plain;
+}
+
 json_t *arguments_prepare(struct attack *a, const struct api_operation *o)
 {
-    json_t *all = json_array(), *plain = plain_object(o, o->parameters);
-    json_object_update_new(plain, plain_object(o, o->body));
+    json_t *all = json_array(), *plain = arguments_plain(o);
     create_objects(&a->node->admin, o);
     if (a->shape == ARGUMENTS_HUGE_RECORD) {
         create_huge_record(a->node);

@@ -17,6 +17,8 @@ json_t *arguments_text(size_t bytes, bool is_json);
 /* Returns a name without slashes, or NULL if the dialect has no such operation. */
 const char *arguments_type_name(const struct api_dialect *dialect, unsigned type);
 const char *arguments_shape_name(const struct api_operation *o, unsigned shape);
+/* Returns the arguments of a plain request. */
+json_t *arguments_plain(const struct api_operation *o);
 /* Creates the objects that the requests name, and returns a new array with the arguments of each. */
 json_t *arguments_prepare(struct attack *a, const struct api_operation *o);
 /* Works likewise, and opens an http_port.h with these requests. */

@@ -23,11 +23,11 @@ enum shape {
 struct variant {
     struct generator generator;
     const struct attack *attack;
-    unsigned field;                 /* The index of the enlarged field among the candidates. */
-    unsigned size;                  /* An index into the tables of sizes. */
-    bool is_alternate;              /* Selects waits, and lists of everything. */
-    size_t text_max;                /* The encoder may lower this. */
-    int32_t elements;               /* Of an enlarged array. */
+    unsigned field;    /* The index of the enlarged field among the candidates. */
+    unsigned size;     /* An index into the tables of sizes. */
+    bool is_alternate; /* Selects waits, and lists of everything. */
+    size_t text_max;   /* The encoder may lower this. */
+    int32_t elements;  /* Of an enlarged array. */
     unsigned candidates;
     unsigned records; /* In the last batch. */
 };

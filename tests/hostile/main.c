@@ -1,6 +1,7 @@
 /* Selects the attacks, and runs each in a copy of the process. See docs/internals/testing.md. */
 #include "node/env/env_ops.h"
 #include "tests/hostile/flood.h"
+#include "tests/hostile/stored.h"
 #include "tests/hostile_protocols.h"
 #include <fnmatch.h>
 #include <getopt.h>
@@ -9,6 +10,8 @@
 
 #define USAGE                                                                                                \
     "usage: hostile [--only PATTERN] [--list] [--together] [--connections N] [--explain] [--sabotage]\n"     \
+    "       hostile --stored FIRST[..LAST] [--explain] [--sabotage]\n"                                       \
+    "FIRST and LAST are the seeds of attacks through stored definitions.\n"                                  \
     "PATTERN is an extended glob for PROTOCOL/TYPE/SHAPE/rights and PROTOCOL/TYPE/SHAPE/none.\n"
 
 enum { NAME_SIZE = 160, ATTACKS_MAX = 16384, EXIT_USAGE = 2 };
@@ -19,7 +22,8 @@ HOSTILE_PROTOCOLS
 
 static struct {
     const char *pattern;
-    unsigned connections; /* 0 leaves the choice to each attack. */
+    unsigned connections;           /* 0 leaves the choice to each attack. */
+    unsigned first_seed, last_seed; /* Not 0 for --stored. */
     int lists, runs_together, explains, sabotages;
 } options = {.pattern = "*"};
 
@@ -86,10 +90,48 @@ static bool passes(const char *name, struct attack *first, unsigned count)
     return is_expected;
 }
 
+/* With the sabotage, the last part of an attack takes bob's share. */
+static bool passes_stored(unsigned seed)
+{
+    int status;
+    printf("%-8u ", seed);
+    pid_t child = fork();
+    if (child == 0) {
+        if (options.sabotages)
+            world.node.cluster.env->sabotage = SABOTAGE_SHARE_IGNORED;
+        stored_run(seed, options.explains);
+        _exit(EXIT_SUCCESS);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    if ((status != 0) != options.sabotages)
+        printf("\nFAILED: hostile --stored %u\n", seed);
+    return (status != 0) == options.sabotages;
+}
+
+static int attack_through_definitions(void)
+{
+    unsigned failures = 0;
+    world_open(&world);
+    stored_prepare(&world);
+    printf("%-8s %8s %8s %8s %8s\n", "seed", "stored", "sent", "CPU ms", "allowed");
+    for (unsigned seed = options.first_seed; seed <= options.last_seed; seed++)
+        failures += !passes_stored(seed);
+    return failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+static bool parse_seeds(const char *text)
+{
+    int count = sscanf(text, "%u..%u", &options.first_seed, &options.last_seed);
+    if (count == 1)
+        options.last_seed = options.first_seed;
+    return count > 0 && options.first_seed > 0 && options.first_seed <= options.last_seed;
+}
+
 static bool parse_options(int argc, char **argv)
 {
     const struct option known[] = {{"only", required_argument, NULL, 'o'},
                                    {"connections", required_argument, NULL, 'c'},
+                                   {"stored", required_argument, NULL, 's'},
                                    {"list", no_argument, &options.lists, 1},
                                    {"together", no_argument, &options.runs_together, 1},
                                    {"explain", no_argument, &options.explains, 1},
@@ -100,7 +142,7 @@ static bool parse_options(int argc, char **argv)
             options.pattern = optarg;
         else if (option == 'c')
             options.connections = (unsigned)atoi(optarg);
-        else if (option != 0)
+        else if (option == 's' ? !parse_seeds(optarg) : option != 0)
             return false;
     }
     return optind == argc;
@@ -114,6 +156,8 @@ int main(int argc, char **argv)
     }
     setbuf(stdout, NULL);
     setenv("CMOCKA_TEST_ABORT", "1", 1); /* Outside a test case, cmocka otherwise prints no reason. */
+    if (options.first_seed != 0)
+        return attack_through_definitions();
 #define X(name) select_protocol(#name, &hostile_##name);
     HOSTILE_PROTOCOLS
     if (attack_count == 0)
