@@ -4,6 +4,7 @@
 #include "node/base/sorted_set.h"
 #include "node/security/names.h"
 #include "node/security/roles.h"
+#include "node/security/scope_rules.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <arpa/inet.h>
@@ -28,7 +29,7 @@ struct entry {
 struct acl_table {
     struct sorted_set principals;
     struct scope_set scopes;
-    size_t count, text_bytes;
+    size_t count, text_bytes, scope_denials;
     struct acl_table *builtin; /* The built-in roles, or NULL. */
 };
 
@@ -67,7 +68,7 @@ static const char *check_principal(const char *principal)
         return principal != NULL && access_name_is_valid(acl_user_of(principal))
                    ? NULL
                    : "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE
-                     ", or " ACL_ROLE_PREFIX "NAME";
+                     ", " ACL_ROLE_PREFIX "NAME, or " ACL_USER_PREFIX ACL_SCOPE_PREFIX "SCOPE";
     if (role_is_builtin(role))
         return "the roles viewer, operator and admin cannot be changed; put the rule into another role";
     return role_name_is_valid(role) ? NULL : "the name of a role must be " ROLE_NAME_RULE;
@@ -252,11 +253,6 @@ static struct entry *entry_create(const struct principal *p, const struct acl *r
     return e;
 }
 
-static const char *delegated_scope(const struct acl *rule)
-{
-    return rule->resource == ACL_SCOPE && rule->permission == ACL_ALLOW ? rule->name : NULL;
-}
-
 bool acl_table_add(struct acl_table *t, const struct acl *rule)
 {
     if (acl_table_contains(t, rule))
@@ -271,7 +267,8 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
     }
     sorted_set_insert(&p->rules, &key, compare_rule, entry_create(p, &key));
     p->membership_count += key.operation == ACL_ASSUME;
-    scope_set_add(&t->scopes, delegated_scope(rule));
+    scope_set_add(&t->scopes, acl_named_scope(rule));
+    t->scope_denials += acl_denied_scope(rule) != NULL;
     t->count++;
     t->text_bytes += acl_text_bytes(&key);
     return true;
@@ -286,7 +283,8 @@ bool acl_table_remove(struct acl_table *t, const struct acl *rule)
     if (e == NULL)
         return false;
     p->membership_count -= key.operation == ACL_ASSUME;
-    scope_set_remove(&t->scopes, delegated_scope(rule));
+    scope_set_remove(&t->scopes, acl_named_scope(rule));
+    t->scope_denials -= acl_denied_scope(rule) != NULL;
     t->count--;
     t->text_bytes -= acl_text_bytes(&e->rule);
     free(e);
@@ -505,12 +503,49 @@ static void match_principal(void *data, const struct principal *p)
     match_pattern(d, &p->rules, ACL_LITERAL, ACL_WILDCARD, strlen(ACL_WILDCARD));
 }
 
+struct team_decision {
+    const struct acl_table *table;
+    struct decision decision;
+};
+
+static void match_scope(struct team_decision *d, const struct scope *scope)
+{
+    const struct principal *p = scope != NULL ? find_user(d->table, scope->account) : NULL;
+    if (p != NULL)
+        match_principal(&d->decision, p);
+}
+
+/* Delegations sort behind a principal's other rules. */
+static void match_delegated_scopes(void *data, const struct principal *p)
+{
+    struct team_decision *d = data;
+    for (size_t i = p->rules.count; i-- > 0;) {
+        const struct acl *rule = p->rules.items[i];
+        if (rule->resource != ACL_SCOPE)
+            break;
+        if (rule->permission == ACL_ALLOW)
+            match_scope(d, scope_set_find(&d->table->scopes, rule->name));
+    }
+}
+
+/* Returns the rule of one of the user's scopes that denies the request, or NULL. */
+static const struct acl *find_scope_denial(const struct acl_table *t, struct decision undecided)
+{
+    struct team_decision d = {t, undecided};
+    match_scope(&d, scope_set_of_member(&t->scopes, undecided.request->user));
+    each_principal(t, undecided.request, match_delegated_scopes, &d);
+    return d.decision.rule != NULL && d.decision.rule->permission == ACL_DENY ? d.decision.rule : NULL;
+}
+
 /* Returns the rule that decides about the resource `name`, or NULL. If `pattern` is ACL_PREFIXED, only the
  * rules that apply to every name with that prefix count. */
 static const struct acl *decide(const struct acl_table *t, const struct access_request *request,
                                 enum acl_pattern pattern, const char *name)
 {
     struct decision d = {request, pattern, name, NULL};
+    const struct acl *denial = t->scope_denials > 0 ? find_scope_denial(t, d) : NULL;
+    if (denial != NULL)
+        return denial;
     each_principal(t, request, match_principal, &d);
     return d.rule;
 }

@@ -39,7 +39,7 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule);
 bool acl_table_remove(struct acl_table *t, const struct acl *rule);
 bool acl_table_contains(const struct acl_table *t, const struct acl *rule);
 
-/* Returns the scopes that some rule delegates. */
+/* Returns the scopes that some rule delegates, or denies something to (scope_rules.h). */
 const struct scope_set *acl_table_scopes(const struct acl_table *t);
 /* Returns true if one rule of the principal allows every request that the allow rule `rule` does. The table
  * must have no deny rules. */

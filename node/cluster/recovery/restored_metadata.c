@@ -9,6 +9,7 @@
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "node/env/sabotage.h"
+#include "node/security/scope_rules.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -143,9 +144,9 @@ static void put_password(struct metadata *m, const Flotilla__UserRecord *of_host
 
 static bool overlaps_scope(const struct access_tables *t, const struct acl *rule)
 {
-    return rule->resource == ACL_SCOPE && rule->permission == ACL_ALLOW &&
-           (scope_set_overlap(acl_table_scopes(t->acls), rule->name) != NULL ||
-            scope_set_overlap(&t->limited_scopes, rule->name) != NULL);
+    const char *scope = acl_named_scope(rule);
+    return scope != NULL && (scope_set_overlap(acl_table_scopes(t->acls), scope) != NULL ||
+                             scope_set_overlap(&t->limited_scopes, scope) != NULL);
 }
 
 static void add_rule(void *data, const struct acl *rule)

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/env/sabotage.h"
 #include "node/security/names.h"
+#include "node/security/scope_rules.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
@@ -263,10 +264,10 @@ static int check_scope(const struct command_check *c, const struct scope_set *ad
     for (size_t i = 0; i < sizeof(sets) / sizeof(sets[0]); i++) {
         const struct scope *other = scope_set_overlap(sets[i], name);
         if (other != NULL)
-            return command_reject(
-                c, ERR_INVALID_ARGUMENT,
-                "scope \"%.60s\" overlaps \"%.60s\"; first delete that one's delegations and quota", name,
-                other->name);
+            return command_reject(c, ERR_INVALID_ARGUMENT,
+                                  "scope \"%.60s\" overlaps \"%.60s\"; first delete that one's delegations, "
+                                  "deny rules and quota",
+                                  name, other->name);
     }
     return 0;
 }
@@ -276,10 +277,12 @@ static int check_scopes(const struct command_check *c, const Flotilla__AclList *
     struct scope_set added = {0};
     int rc = 0;
     for (size_t i = 0; i < list->n_rules && rc == 0; i++) {
-        if (list->rules[i]->resource != ACL_SCOPE || list->rules[i]->permission != ACL_ALLOW)
+        const struct acl rule = acl_decode(list->rules[i]);
+        const char *scope = acl_named_scope(&rule);
+        if (scope == NULL)
             continue;
-        rc = check_scope(c, &added, list->rules[i]->name);
-        scope_set_add(&added, list->rules[i]->name);
+        rc = check_scope(c, &added, scope);
+        scope_set_add(&added, scope);
     }
     scope_set_close(&added);
     return rc;
