@@ -38,6 +38,7 @@ static const struct {
     {"Messages", scan_operations},
     {"Records", follow_operations},
     {"Flows", flow_operations},
+    {"Flows", route_operations},
     {"Monitoring", monitor_operations},
     {"Monitoring", limit_operations},
     {"Monitoring", diagnostic_operations},

@@ -14,7 +14,7 @@ extern const struct api_operation schema_operations[], definition_operations[];
 extern const struct api_operation backup_operations[];
 extern const struct api_operation monitor_operations[], limit_operations[], diagnostic_operations[];
 extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
-extern const struct api_operation request_operations[];
+extern const struct api_operation request_operations[], route_operations[];
 extern const struct api_operation consumer_operations[];
 extern const struct api_operation restore_operations[];
 extern const struct api_operation redrive_operations[], policy_operations[], preview_operations[];

@@ -54,6 +54,9 @@ static const struct alert_rule rules[] = {
     {"messages_withheld", ALERT_ON_NODE, WARNING, 0, 10000,
      "reference/permissions.md#definitions-that-deliver-messages",
      "Find the route in the node's log. Delete it, or define it again as a user who may read its source."},
+    {"route_stopped", ALERT_ON_ROUTE, WARNING, 0, 5000, "reference/alerts.md#a-route-is-stopped",
+     "Find its owner with `flotilla route list --stopped`. Adopt a webhook or a subscription, restore the "
+     "right, or delete the route."},
     {"storage_quota_reached", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/quotas.md#limit-disk-space",
      "Consume or delete the user's messages, or raise the limit, which `flotilla quota list` shows."},
     {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "queues/policies.md#conflicts",

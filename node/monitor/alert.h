@@ -13,7 +13,14 @@ enum {
     ALERT_MESSAGE_SIZE = 400,
 };
 
-enum alert_scope { ALERT_ON_CLUSTER, ALERT_ON_NODE, ALERT_ON_QUEUE, ALERT_ON_GROUP, ALERT_ON_LIMIT };
+enum alert_scope {
+    ALERT_ON_CLUSTER,
+    ALERT_ON_NODE,
+    ALERT_ON_QUEUE,
+    ALERT_ON_GROUP,
+    ALERT_ON_LIMIT,
+    ALERT_ON_ROUTE
+};
 
 struct alert_rule {
     const char *code;

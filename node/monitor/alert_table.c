@@ -9,6 +9,7 @@
 static void write_subject(const struct alert_condition *c, char subject[ALERT_SUBJECT_SIZE])
 {
     enum alert_scope scope = alert_rule_find(c->code)->scope;
+    const char *kind = scope == ALERT_ON_QUEUE ? "queue " : ""; /* A route's name includes its kind. */
     if (scope == ALERT_ON_CLUSTER)
         snprintf(subject, ALERT_SUBJECT_SIZE, "cluster");
     else if (scope == ALERT_ON_NODE)
@@ -18,9 +19,9 @@ static void write_subject(const struct alert_condition *c, char subject[ALERT_SU
     else if (scope == ALERT_ON_GROUP)
         snprintf(subject, ALERT_SUBJECT_SIZE, "group %s", c->name);
     else if (strcmp(c->vhost, "/") == 0)
-        snprintf(subject, ALERT_SUBJECT_SIZE, "queue %s", c->name);
+        snprintf(subject, ALERT_SUBJECT_SIZE, "%s%s", kind, c->name);
     else
-        snprintf(subject, ALERT_SUBJECT_SIZE, "queue %s in vhost %s", c->name, c->vhost);
+        snprintf(subject, ALERT_SUBJECT_SIZE, "%s%s in vhost %s", kind, c->name, c->vhost);
 }
 
 void alert_table_key(const struct alert_condition *condition, char key[ALERT_KEY_SIZE])
@@ -39,7 +40,7 @@ const struct alert_entry *alert_table_find(const struct alert_table *t, const ch
 
 static bool is_on_object(const struct alert_rule *rule)
 {
-    return rule->scope == ALERT_ON_QUEUE || rule->scope == ALERT_ON_GROUP;
+    return rule->scope == ALERT_ON_QUEUE || rule->scope == ALERT_ON_GROUP || rule->scope == ALERT_ON_ROUTE;
 }
 
 static struct alert_entry *add(struct alert_table *t, const struct alert_rule *rule,

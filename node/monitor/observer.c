@@ -7,6 +7,7 @@
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/limit_gauges.h"
+#include "node/monitor/stopped_routes.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
@@ -51,6 +52,7 @@ enum queue_fault {
 struct watched {
     char *key, *vhost, *name; /* The key is that of its backlog alert. */
     bool is_group;
+    uint64_t owner; /* Only for a route: a user_tag. */
     uint64_t backlog;
     bool is_unknown; /* True if `backlog` lacks a partition. */
     unsigned faults; /* A set of enum queue_fault. */
@@ -265,7 +267,7 @@ bool observer_update(struct observer *o)
     o->withheld = o->service->withheld.count;
     if (check_is_due(o, now_ms, has_sampled))
         check_health(o);
-    bool has_changed = has_sampled || o->has_new_check;
+    bool has_changed = stopped_routes_update(o->routes) || has_sampled || o->has_new_check;
     o->has_new_check = false;
     return has_changed;
 }
@@ -284,6 +286,8 @@ static uint64_t owner_of(const struct service *s, const struct watched *w)
 {
     if (w == NULL || !limit_has_shares(s->env))
         return 0;
+    if (w->owner != 0)
+        return w->owner;
     const struct queue_meta *q = metadata_queue(view_metadata(s), w->vhost, w->name);
     return w->is_group ? group_creator(s, w->name)
                        : user_tag(q != NULL ? limit_account_of(s->env, q->user) : NULL);
@@ -376,6 +380,14 @@ static void add_policy_conflict(void *data, const struct queue_meta *q)
     add_condition(list, "policy_conflict", &names, "%s", outcome.conflict);
 }
 
+static void add_stopped_route(void *list, const char *vhost, const char *name, uint64_t owner,
+                              const char *reason)
+{
+    const struct watched names = {
+        .vhost = (char *)(uintptr_t)vhost, .name = (char *)(uintptr_t)name, .owner = owner};
+    add_condition(list, "route_stopped", &names, "the route is stopped, because %s", reason);
+}
+
 static void add_queue_faults(struct condition_list *list, const struct watched *w)
 {
     if (w->faults & FAULT_LOST_MESSAGES)
@@ -439,9 +451,12 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
             add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
                           w->backlog);
     }
-    /* Every node has the same conflicts, so one reports them. */
+    /* Every node has the same conflicts and routes, so one reports them. */
     const struct metadata *m = view_metadata(o->service);
-    if (metadata_policy_conflicts(m) > 0 && view_controller(o->service) == cluster_self(o->service->cluster))
+    bool is_controller = view_controller(o->service) == cluster_self(o->service->cluster);
+    if (is_controller)
+        stopped_routes_each(o->routes, add_stopped_route, list);
+    if (is_controller && metadata_policy_conflicts(m) > 0)
         metadata_each_queue(m, add_policy_conflict, list);
     for (size_t i = 0; i < list->count; i++)
         fair_hold_close(&list->shares[i]);
@@ -497,6 +512,7 @@ void observer_start(struct observer *o, const struct monitoring *monitoring, con
     o->monitoring = monitoring;
     o->alerts = alerts;
     o->limits = limit_gauges_create(s);
+    o->routes = stopped_routes_create(s);
     o->sampled_ms = env_now_ms(s->env);
     o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));
     consumer_lag_start(&o->lag, s, s->rpc, alerts);
@@ -506,6 +522,7 @@ void observer_stop(struct observer *o)
 {
     consumer_lag_stop(&o->lag);
     limit_gauges_destroy(o->limits);
+    stopped_routes_destroy(o->routes);
     limit_report(o->service->env, LIMIT_REPORTED_CONDITIONS, o, 0);
     free(o->nodes);
     free(o->objects);

@@ -42,6 +42,7 @@ struct observer {
     struct disk_trend disk;
     struct metric_checks metric_checks;
     struct limit_gauge *limits;
+    struct stopped_routes *routes;
 };
 
 /* `o` must be zeroed, and stay in place until the RPC layer has closed. */

@@ -6,6 +6,7 @@
 #include "node/service/service.h"
 #include "node/session/author.h"
 #include "node/session/policy_access.h"
+#include "node/session/scope_denials.h"
 #include "proto/error.h"
 #include "proto/queue/binding_filter.h"
 #include <inttypes.h>
@@ -53,9 +54,26 @@ bool binding_is_locked(const struct session *session, const struct binding_meta 
 struct source_check {
     const struct session *session;
     const struct queue_meta *queue;
-    const char *permitted; /* The last exchange that has passed. */
+    const struct scope *team; /* The result of restricted_scope_of_queue. */
+    const char *permitted;    /* The last exchange that has passed. */
     bool depends_on_connection;
 };
+
+/* A source that is denied to a team is closed to the team's users in every queue, and in the team's queues to
+ * everyone but administrators. */
+static bool is_closed_for_team(const struct source_check *c, enum acl_resource resource, const char *source)
+{
+    return scope_denies_session(c->session, resource, source) ||
+           (scope_is_denied(c->session->sessions, c->team, resource, source) &&
+            !author_is_administrator(c->session));
+}
+
+/* Returns the name of the topic of an attached queue or a stream, or NULL. */
+static const char *topic_of(const struct service *s, const struct queue_meta *q)
+{
+    return q->storage == QUEUE_STREAM ? metadata_topic_by_id(cluster_metadata(s->cluster), q->topic_id)->name
+                                      : q->settings.topic;
+}
 
 /* Returns true if the reader needs its own right on a source that `author` has chosen. A delegate who has
  * lost that right could otherwise log in as a user of its scope. */
@@ -94,8 +112,11 @@ static bool is_denied_binding(void *data, const struct binding_meta *b, const Fl
     if (is_subscription && binding_is_locked(c->session, b))
         return true;
     acl_scoped_name(c->queue->vhost, b->source, scoped);
-    if (strcmp(c->permitted, b->source) == 0 ||
-        (!is_subscription && !needs_source(c->session, author, ACL_EXCHANGE, scoped)))
+    if (strcmp(c->permitted, b->source) == 0)
+        return false;
+    if (is_closed_for_team(c, ACL_EXCHANGE, scoped))
+        return true;
+    if (!is_subscription && !needs_source(c->session, author, ACL_EXCHANGE, scoped))
         return false;
     c->permitted = b->source;
     return !authorize_permits(c->session, ACL_READ, ACL_EXCHANGE, scoped);
@@ -104,12 +125,12 @@ static bool is_denied_binding(void *data, const struct binding_meta *b, const Fl
 /* Returns a digest of everything on which the check of the bindings depends. */
 static uint64_t check_key(const struct session *session, const struct queue_meta *q)
 {
-    char host[SESSION_PEER_SIZE], text[sizeof *session];
+    char host[SESSION_PEER_SIZE], text[sizeof *session + USER_NAME_MAX];
     authorize_host(session, host);
-    snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %s\n%s\n%s",
+    snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %s\n%s\n%s\n%s",
              rpc_session(session->service->rpc),
              metadata_access_version(cluster_metadata(session->service->cluster)), q->id, q->bound, host,
-             session->roles, session->user);
+             session->roles, session->user, q->user != NULL ? q->user : "");
     return digest_of(text, strlen(text));
 }
 
@@ -119,17 +140,19 @@ static const char *find_denied_source(const struct session *session, const struc
     struct service *s = session->service;
     if (q == NULL || session->is_internal || env_sabotaged(s->env, SABOTAGE_REVOCATION_IGNORED))
         return NULL;
-    const char *topic = q->settings.topic;
-    if (topic != NULL && (needs_source(session, q->topic_author, ACL_TOPIC, topic)
-                              ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
-                              : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
+    struct source_check check = {session, q, restricted_scope_of_queue(session->sessions, q), "", false};
+    const char *topic = topic_of(s, q);
+    if (topic != NULL && is_closed_for_team(&check, ACL_TOPIC, topic))
+        return topic;
+    if (q->settings.topic != NULL && (needs_source(session, q->topic_author, ACL_TOPIC, topic)
+                                          ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
+                                          : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
         return topic;
     /* Each poll comes here, and must not visit thousands of bindings. */
     uint64_t key = q->binding_count > UNCACHED_BINDINGS_MAX ? check_key(session, q) : 0;
     uint64_t *cached = &s->checked_sources[key % (sizeof s->checked_sources / sizeof key)];
     if (key != 0 && *cached == key)
         return NULL;
-    struct source_check check = {session, q, "", false};
     const struct binding_meta *denied = queue_find_binding(q, is_denied_binding, &check);
     if (key != 0 && denied == NULL && !check.depends_on_connection)
         *cached = key;
@@ -249,8 +272,9 @@ int authorize_queue(const struct session *session, struct access_decision *last,
     /* The audit log names the right that is missing. */
     const struct queue_meta *q = metadata_queue(cluster_metadata(session->service->cluster), vhost, name);
     const char *source = find_denied_source(session, q);
-    (void)(source == q->settings.topic ? authorize(session, ACL_READ, ACL_TOPIC, source)
-                                       : authorize_exchange(session, NULL, ACL_READ, vhost, source));
+    (void)(source == topic_of(session->service, q)
+               ? authorize(session, ACL_READ, ACL_TOPIC, source)
+               : authorize_exchange(session, NULL, ACL_READ, vhost, source));
     return ERR_QUEUE_DENIED;
 }
 
@@ -299,7 +323,7 @@ const char *queue_source_denial(const struct session *session, const struct queu
     if (source == NULL || !permitted_by_acls(session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
         return "";
     snprintf(text, SOURCE_DENIAL_SIZE, ", because it may not read the messages from %s '%s'",
-             source == q->settings.topic ? "topic" : "exchange", source);
+             source == topic_of(session->service, q) ? "topic" : "exchange", source);
     return text;
 }
 

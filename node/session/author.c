@@ -3,7 +3,6 @@
 #include "node/env/sabotage.h"
 #include "node/session/authorize.h"
 #include "node/session/sessions.h"
-#include <stdio.h>
 
 static uint64_t creation_of(const struct sessions *s, const char *name)
 {
@@ -35,26 +34,6 @@ bool author_is_deleted(const struct sessions *s, const Flotilla__Author *author)
     return author != NULL && author->created != 0 && authorize_is_enforced(s) &&
            creation_of(s, author->user) != author->created &&
            !env_sabotaged(s->env, SABOTAGE_DELETED_USER_SERVED);
-}
-
-static void note_rule(void *has_rule, const struct acl *rule)
-{
-    (void)rule;
-    *(bool *)has_rule = true;
-}
-
-/* A name that still has a rule may be in use with a certificate or a token. */
-bool author_has_left(const struct sessions *s, const Flotilla__Author *author)
-{
-    char principal[sizeof ACL_USER_PREFIX + USER_NAME_MAX];
-    bool has_rule = false;
-    if (!author_is_deleted(s, author) || creation_of(s, author->user) != 0 || author->roles[0] != '\0')
-        return false;
-    snprintf(principal, sizeof principal, ACL_USER_PREFIX "%s", author->user);
-    const struct acl filter = {ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal, NULL,
-                               ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
-    acl_table_each(metadata_acls(cluster_metadata(s->cluster)), &filter, note_rule, &has_rule);
-    return !has_rule;
 }
 
 bool author_is_administrator(const struct session *session)

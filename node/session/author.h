@@ -13,8 +13,6 @@ void session_init_author(struct session *session, struct sessions *sessions, con
 /* Returns true if access control is enforced and the user has been deleted, even if its name exists again.
  * The ACLs of a name outlast its user. Returns false for NULL. */
 bool author_is_deleted(const struct sessions *s, const Flotilla__Author *author);
-/* Returns true if it has been deleted, and neither a user nor a rule has its name. */
-bool author_has_left(const struct sessions *s, const Flotilla__Author *author);
 /* Returns true if the client could grant itself any right. Unlike for session_is_admin, an operator cannot.
  */
 bool author_is_administrator(const struct session *session);

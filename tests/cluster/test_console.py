@@ -567,7 +567,7 @@ def check_holder_is_found_and_closed(c, tab, api):
         client.receive()
         address = "%s:%d" % client.socket.getsockname()
         tab.open("topics/parcels")
-        tab.click("Groups and queues")
+        tab.click("Receivers")
         expect(tab.row("couriers")).to_contain_text("consumer group")
         tab.click("labels")
         tab.click("Bindings")
@@ -865,6 +865,34 @@ def log_in(tab, user, password):
     tab.click("Log in")
 
 
+def test_receivers():
+    with cluster("--nodes", "1", "--secure", "--node-option=--webhook-hosts=hooks.example.com") as c, console("https://" + c.addresses[0]) as tab:
+        password = f"{c.directory}/ada"
+        c.tool("topic", "create", "orders")
+        c.tool("user", "create", "ada", "--generate", "--new-password-file", password)
+        c.tool("role", "assign", "admin", "ada")
+        for line in ("group reset billing --topic orders --to end", "exchange create failures", "queue create review", "exchange bind failures review",
+                     "queue create labels --topic orders --dead-letter exchange --dead-letter-exchange failures",
+                     "queue create crm --topic orders --webhook-url https://hooks.example.com/?token=secret"):
+            c.tool(*line.split(), "--user", "ada", "--password-file", password)
+        tab.open("access")
+        with open(c.environment["FLOTILLA_PASSWORD_FILE"]) as file:
+            log_in(tab, "admin", file.read().strip())
+        tab.click("Delete", tab.row("ada"))
+        tab.click("Delete", tab.dialog)
+        expect(tab.dialog).to_contain_text("This stops the webhook of crm to https://hooks.example.com.")
+        tab.submit("Delete")
+        tab.open("topics/orders?tab=receivers")
+        expect(tab.row("hooks.example.com")).to_contain_text(re.compile(r"ada\s+stopped"))
+        expect(tab.row("review")).to_contain_text("running")
+        expect(tab.main).not_to_contain_text("secret")
+        tab.click("Overview")
+        tab.click("Open routes")
+        tab.click("Adopt", tab.row("hooks.example.com"))
+        tab.submit("Adopt")
+        tab.shows("No stopped routes")
+
+
 def test_login():
     with cluster("--nodes", "1", "--secure") as c, console("https://" + c.addresses[0]) as tab:
         for topic in ("visible", "secret"):
@@ -1135,7 +1163,7 @@ def test_policies():
         tab.submit("Save")
 
 
-for argument in sys.argv[2:] or ["story", "nodes", "losses", "lost_markers", "definitions", "policies", "pages", "schemas", "login", "backup", "recovery"]:
+for argument in sys.argv[2:] or ["story", "nodes", "losses", "lost_markers", "definitions", "policies", "pages", "schemas", "receivers", "login", "backup", "recovery"]:
     case, _, only = argument.partition(":")
     globals()["test_" + case]()
     print("passed:", argument, flush=True)

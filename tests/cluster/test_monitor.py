@@ -218,7 +218,7 @@ def test_tool_finds_the_holder_of_a_stuck_message_and_closes_it():
         c.tool("topic", "create", "t")
         c.tool("queue", "create", "q", "--topic", "t")
         c.tool("group", "reset", "billing", "--topic", "t", "--to", "end")
-        assert re.search(r"CONSUMER GROUP\nbilling\n\nQUEUE +VHOST\nq +/\n", c.tool("topic", "describe", "t"))
+        assert re.search(r"\ngroup billing +group +topic t +running\nqueue q +queue +topic t +running\n", c.tool("topic", "describe", "t"))
         assert "no consumers" in c.tool("queue", "consumers", "q")
         for _ in range(3):
             api("POST", "/topics/t/records", {"partition": 0, "value": "x"})

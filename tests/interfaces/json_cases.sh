@@ -141,6 +141,11 @@ routing_and_schemas() {
     prints - exchange publish e m --routing-key k
     prints listExchanges exchange list
     prints getExchange exchange describe e
+    prints listRoutes route list
+    flotilla api putExchange exchange=sns type=x-sns
+    flotilla exchange bind sns q
+    prints - route adopt q --exchange sns
+    flotilla exchange delete sns
     prints - exchange unbind e q --routing-key k
     prints - exchange delete e
     prints putPolicy policy set p '^q$' --max-length 100

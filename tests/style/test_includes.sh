@@ -23,6 +23,7 @@ frontend_headers=(
     node/cluster/metadata/access/metadata_access.h
     node/cluster/metadata/archive/metadata_archive.h
     node/cluster/metadata/queues/saved_cursors.h
+    node/cluster/metadata/queues/definition_walk.h
     node/cluster/metadata/queues/metadata_queues.h
     node/cluster/metadata/queues/move_tasks.h
     node/cluster/metadata/queues/subscription.h

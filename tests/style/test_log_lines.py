@@ -23,6 +23,7 @@ REVIEWED_FIELDS = {
                  frontend/common/prelogin.c frontend/kafka/groups/consumer_heartbeat.c frontend/kafka/connection/kafka_request.c
                  frontend/management/definitions.c frontend/native/dispatch.c queue/runtime_requests.c queue/stream/intake.c
                  service/discovery/auto_create.c service/webhooks/webhooks.c session/login/login_log.c""",
+    "routes": "service/access/access_admin.c",
     "subject": "queue/move/move_advisory.c",
     "error": "queue/leader/served_queue.c",
     "": "service/removal/removal.c service/schemas/contract.c",  # The field's name is an argument.

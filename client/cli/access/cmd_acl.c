@@ -309,6 +309,7 @@ const struct cli_command acl_commands[] = {
         .summary = "Forbid operations, whatever the user has been granted",
         .common = "operation topic group queue prefix host",
         .examples = "  flotilla acl deny billing --topic order.secrets --operation read,describe\n"
+                    "  flotilla acl deny Scope:shop. --topic payroll --operation read\n"
                     "  flotilla acl deny '*' --topic '*' --operation delete",
         .run = deny,
     },

@@ -2,6 +2,7 @@
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
 #include "client/cli/base/cli.h"
+#include "client/cli/queues/routes.h"
 #include "client/cli/usage/deletion.h"
 
 #include "proto/security/access_json.h"
@@ -120,10 +121,7 @@ static int delete_with_rules(struct cli_session *s, const char *principal, bool 
     const struct acl filter = {ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal, NULL,
                                ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
     json_t *rules = NULL;
-    int rc = check_not_self(s);
-    if (rc == 0 && with_acls) {
-        rc = access_check_deletion(s, &filter);
-    }
+    int rc = with_acls ? access_check_deletion(s, &filter) : 0;
     if (rc == 0) {
         rc = access_change(s, "deleteUser", json_pack("{ss}", "user", s->rest[0]), result);
     }
@@ -159,13 +157,39 @@ static void print_deletion(const struct cli_session *s, const json_t *result)
     }
 }
 
+/* Prints the routes that the deletion would stop, or with --json the result of the dry run if that is all.
+ * Returns 0 or a library error. */
+static int preview_deletion(struct cli_session *s, bool is_dry_run)
+{
+    json_t *result;
+    int rc = cli_call(s, "deleteUser", json_pack("{ss sb}", "user", s->rest[0], "dry_run", true), &result);
+    const json_t *routes = cli_member(result, "routes");
+    bool stops_any =
+        json_array_size(cli_member(routes, "items")) > 0 || cli_member_is_true(routes, "omitted");
+    if (rc == 0 && s->target.json && is_dry_run) {
+        cli_print_json(json_incref(result));
+    } else if (stops_any && !s->target.json) {
+        cli_line(stdout, "Deleting %s stops these routes until another user adopts them:", s->rest[0]);
+        routes_print(routes);
+        cli_line(stdout, "Their messages wait. To adopt them, run `flotilla route adopt --owner %s`.",
+                 s->rest[0]);
+    } else if (rc == 0 && is_dry_run) {
+        cli_line(stdout, "Deleting %s stops no route.", s->rest[0]);
+    }
+    fflush(stdout);
+    json_decref(result);
+    return rc;
+}
+
 static int delete_user(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct deletion d = {.kind = "user", .missing = FLOTILLA_ERR_NOT_FOUND};
-    bool with_acls = false;
+    bool with_acls = false, is_dry_run = false;
     struct cli_option options[] = {
         {"with-acls", 0, CLI_FLAG, &with_acls, NULL, "also remove the user's allow and deny rules", 0, 0},
+        {"dry-run", 0, CLI_FLAG, &is_dry_run, NULL, "list the routes that would stop, and delete nothing", 0,
+         0},
         DELETION_OPTIONS(d),
         CLI_TARGET_OPTIONS(s.target),
     };
@@ -173,12 +197,27 @@ static int delete_user(const struct cli_command *self, int argc, char **argv)
     char principal[ACL_PRINCIPAL_SIZE];
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status == CLI_OK) {
-        status = acl_principal(self, s.rest[0], principal) ? deletion_open(self, &s, &d) : CLI_USAGE;
+        status = acl_principal(self, s.rest[0], principal) ? cli_open(self, &s) : CLI_USAGE;
     }
-    if (status == CLI_OK) {
-        int rc = delete_with_rules(&s, principal, with_acls, &result);
-        status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
+    if (status != CLI_OK) {
+        return status;
     }
+
+    int rc = check_not_self(&s);
+    if (rc == 0) {
+        rc = preview_deletion(&s, is_dry_run);
+    }
+    /* Without access control, the question comes first, as for any other deletion that fails. */
+    if (rc != 0 && (is_dry_run || rc != FLOTILLA_ERR_SECURITY_DISABLED)) {
+        return deletion_end(self, &s, &d, rc);
+    }
+    if (is_dry_run || (status = deletion_confirm(self, &s.target, d.yes, "user %s", s.rest[0])) != CLI_OK) {
+        cli_end(self, &s, 0);
+        return status;
+    }
+
+    rc = delete_with_rules(&s, principal, with_acls, &result);
+    status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
     if (status == CLI_OK) {
         s.target.json ? cli_print_json(json_incref(result)) : print_deletion(&s, result);
     }
@@ -206,8 +245,8 @@ const struct cli_command user_commands[] = {
     {
         .name = "user delete",
         .arguments = "USER",
-        .summary = "Delete a user and close its connections",
-        .examples = "  flotilla user delete checkout --with-acls",
+        .summary = "Delete a user, close its connections, and stop its webhooks",
+        .examples = "  flotilla user delete ada --dry-run\n  flotilla user delete checkout --with-acls",
         .run = delete_user,
     },
     {

@@ -10,7 +10,7 @@ extern const struct cli_command acl_commands[], acl_explain_commands[], api_comm
     log_commands[], loss_commands[], migrate_commands[], monitor_commands[], partition_commands[],
     pipe_commands[], policy_commands[], produce_commands[], queue_commands[], queue_describe_commands[],
     quota_commands[], receive_commands[], recover_commands[], remove_node_commands[], restore_commands[],
-    role_commands[], schema_commands[], send_commands[], top_commands[], topic_commands[],
+    role_commands[], route_commands[], schema_commands[], send_commands[], top_commands[], topic_commands[],
     topic_subject_commands[], topic_trim_commands[], trace_commands[], transaction_commands[],
     user_commands[], user_key_commands[], user_password_commands[], vhost_commands[], work_commands[];
 
@@ -32,7 +32,7 @@ static const struct cli_command *const files[] = {
     context_commands,       init_commands,        cert_node_commands,
     cert_commands,          local_commands,       bench_commands,
     log_commands,           doctor_commands,      completion_commands,
-    migrate_commands};
+    migrate_commands,       route_commands};
 
 const struct cli_group cli_groups[] = {
     {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},
@@ -43,7 +43,7 @@ const struct cli_group cli_groups[] = {
     {"queue, request, reply", "Send, receive and redrive, or call a service", "Queues"},
     {"exchange, policy, vhost", "Route, share settings, and separate namespaces", NULL},
     {"schema, pipe", "Keep contracts, and transform messages", "Data"},
-    {"top, trace", "Watch the cluster, or follow one message", "Operate"},
+    {"top, trace, route", "Watch the cluster, one message, or the routes", "Operate"},
     {"cluster, connection", "Check health, change nodes, close connections", NULL},
     {"backup, restore, standby", "Watch the backup, restore it, or switch sites", NULL},
     {"export, apply, api", "Keep definitions in a file, or call the API", NULL},

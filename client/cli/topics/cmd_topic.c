@@ -6,6 +6,7 @@
 #include "client/cli/util/placement.h"
 
 #include "client/cli/queues/display.h"
+#include "client/cli/queues/routes.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -340,32 +341,12 @@ static void print_remote(const json_t *rows)
     }
 }
 
-static void print_readers(const json_t *readers)
-{
-    static const struct cli_column group_columns[] = {{"CONSUMER GROUP", .path = ""}, {0}};
-    static const struct cli_column queue_columns[] = {{"QUEUE", .path = "name"},
-                                                      {"VHOST", .path = "vhost"},
-                                                      {"FILTER", "filter", .format = COLUMN_OPTIONAL},
-                                                      {0}};
-    if (json_array_size(cli_member(readers, "groups")) > 0) {
-        cli_print_table(cli_member(readers, "groups"), group_columns);
-        putchar('\n');
-    }
-    if (json_array_size(cli_member(readers, "queues")) > 0) {
-        cli_print_table(cli_member(readers, "queues"), queue_columns);
-        putchar('\n');
-    }
-    if (cli_member_is_true(readers, "incomplete")) {
-        puts("There may be more groups or queues: a coordinator did not respond, or they are too many.\n");
-    }
-}
-
 static void print_description(const json_t *topic, bool all)
 {
     print_partitions(cli_member(topic, "partition_details"));
     print_compaction(cli_member(topic, "partition_details"));
     print_remote(cli_member(topic, "partition_details"));
-    print_readers(cli_member(topic, "readers"));
+    routes_print(cli_member(topic, "receivers"));
     if (cli_member(topic, "settings") != NULL) {
         settings_print_topic(topic, all);
     } else {
@@ -544,7 +525,7 @@ const struct cli_command topic_commands[] = {
     {
         .name = "topic describe",
         .arguments = "TOPIC",
-        .summary = "Show a topic's partitions, leaders, offsets and changed settings",
+        .summary = "Show a topic's partitions, offsets, receivers and changed settings",
         .examples = "  flotilla topic describe order.created",
         .run = describe,
     },

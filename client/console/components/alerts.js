@@ -15,6 +15,7 @@ const REMEDIES = [
   { label: 'Open topics', page: () => link('topics'), codes: `disk_filling disk_low disk_full` },
   { label: 'Open quotas', page: () => link('access', '', { tab: 'quotas' }), codes: `storage_quota_reached` },
   { label: 'Open ACLs', page: () => link('access', '', { tab: 'acls' }), codes: `messages_withheld` },
+  { label: 'Open routes', page: () => link('access', '', { tab: 'routes' }), codes: `route_stopped` },
   { label: 'Open limits', page: () => link('limits'), codes: `limit_near share_reached monitoring_incomplete` },
   { label: 'Open losses', page: () => link('losses'), codes: `data_loss` },
   { label: 'Open definitions', page: () => link('definitions'), codes: `definitions_failed` },

@@ -1,5 +1,5 @@
-// The consumers of a queue, the holder of a message, and the readers of a topic.
-import { change, path, withQuery } from '../core/api.js';
+// The consumers of a queue, and the holder of a message.
+import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { inVhost, link, PAGE_SIZE, route } from '../core/route.js';
@@ -63,22 +63,5 @@ export const ConsumerTable = component(props => {
       columns: 'Client, User, Protocol, Address, #Node, #Prefetch, #Unacknowledged, #Oldest, Actions', total, cells: consumerCells,
       rows: items.map((row, id) => ({ ...row, id })), // A consumer tag is not unique.
       empty: counted && !missing.length && emptyState('No consumers', 'Clients of every protocol appear here while they wait for messages or hold some.'),
-    })}`);
-});
-
-const readerCells = ({ kind, name, vhost, filter }) => html`
-  <td class="name"><a href=${vhost ? link('queues', name, { vhost }) : link('groups', name)}>${name}</a></td>
-  <td>${kind}${vhost && vhost !== '/' && ` in ${vhost}`}</td>
-  <td class="mono long">${filter}</td>`;
-
-export const ReaderTable = component(props => {
-  const topic = resource(() => withQuery(props.url, { figures: true }), { everyMs: 5000 });
-  return () => whenLoaded(topic, ({ readers: { groups, queues, incomplete } }) => html`
-    ${incomplete && html`<p class="note warn">There may be more groups or queues: a coordinator did not respond, or they are too many.</p>`}
-    ${dataTable({
-      columns: 'Name, Kind, Filter', cells: readerCells,
-      rows: [...groups.map(name => ({ name, kind: 'consumer group' })), ...queues.map(queue => ({ ...queue, kind: 'queue' }))]
-        .map((row, id) => ({ ...row, id })),
-      empty: !incomplete && emptyState('No group or queue reads this topic', 'A consumer group appears here when it has committed an offset.'),
     })}`);
 });

@@ -1,7 +1,8 @@
-// Users, ACLs and quotas.
+// Users, ACLs, quotas, and the routes that they have stopped.
 import { ask } from '../components/dialog.js';
+import { ROUTE_COLUMNS, routeCells, routeName } from '../components/routes.js';
 import { dataTable, emptyState, pageHeader, pageTabs, whenLoaded } from '../components/widgets.js';
-import { change, path, withQuery } from '../core/api.js';
+import { change, path, request, withQuery } from '../core/api.js';
 import { bytes } from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { link, manualLink, page, route } from '../core/route.js';
@@ -25,8 +26,15 @@ const setPassword = ({ name }) => ask({
   submit: body => change('PUT', path`users/${name}/password`, body).then(() => 'Changed the password.'),
 });
 
+async function nameStoppedRoutes(name) {
+  const { routes: { items, omitted } } = await request('DELETE', withQuery(path`users/${name}`, { dry_run: true }));
+  const names = [...items.map(routeName), ...(omitted ? ['routes that you may not describe'] : [])];
+  return names.length ? [`This stops ${names.join(', ')}. Their messages wait until another user adopts them.`] : [];
+}
+
 const deleteUser = ({ name }) => ask({
   title: `Delete the user ${name}?`, action: 'Delete', danger: true, text: 'Clients can no longer log in with this user’s password.',
+  warn: () => nameStoppedRoutes(name),
   submit: () => change('DELETE', path`users/${name}`).then(() => `Deleted ${name}.`),
 });
 
@@ -51,7 +59,7 @@ const askForRule = (title, holder, principal) => ask({
   submit: ({ holder: name, ...rule }) => change('POST', 'acls', { rules: [{ principal: principal(name), ...rule }] }).then(() => 'Added the rule.'),
 });
 
-const addRule = () => askForRule('Add a rule', { label: 'User', hint: '* means every user.' }, user => `User:${user}`);
+const addRule = () => askForRule('Add a rule', { label: 'User', hint: '* means every user. To deny something to a whole team, write Scope:PREFIX.' }, user => `User:${user}`);
 const createRole = () => askForRule('Create a role with its first rule', { label: 'Role' }, role => `Role:${role}`);
 const extendRole = role => askForRule(`Add a rule to ${role}`, null, () => `Role:${role}`);
 
@@ -142,20 +150,25 @@ const QUOTAS = {
     ${[row.storage_used_bytes, row.storage_bytes].map(size => html`<td class="number">${row.storage_bytes > 0 && bytes(size)}</td>`)}`,
 };
 
+const STOPPED = {
+  url: 'routes', query: { state: 'stopped' }, columns: ROUTE_COLUMNS, cells: routeCells,
+  empty: ['No stopped routes', 'A webhook or a subscription stops when its owner is deleted, or loses the right to its source.'],
+};
+
 export const Access = component(() => {
-  const tab = () => [ROLES, RULES, QUOTAS].find(({ url }) => url === route.query.tab) ?? USERS;
-  const list = resource(() => withQuery(tab().url, { ...page(), principal: route.query.principal }), { everyMs: 5000 });
+  const tab = () => [ROLES, RULES, QUOTAS, STOPPED].find(({ url }) => url === route.query.tab) ?? USERS;
+  const list = resource(() => withQuery(tab().url, { ...page(), ...tab().query, principal: route.query.principal }), { everyMs: 5000 });
   const login = resource(() => 'whoami', { everyMs: 5000 });
   return () => {
     const { action, act, columns, cells, empty } = tab();
     return html`
       ${pageHeader({ title: 'Access' }, list.data && html`
         ${tab() === RULES && !login.data?.scopes && html`<button onclick=${delegate}>Delegate</button>`}
-        <button class="primary" onclick=${act}>${action}</button>`)}
+        ${act && html`<button class="primary" onclick=${act}>${action}</button>`}`)}
       ${list.error?.code === 'security_disabled' ? emptyState('Access control is off', html`
         Every client that reaches this cluster may do anything.
         <a href=${manualLink('how-to/secure-a-cluster.md')}>Secure it</a>, or try a secure local cluster.`, 'flotilla local start --secure') : html`
-        ${pageTabs({ '': 'Users', roles: 'Roles', acls: 'ACLs', quotas: 'Quotas' })}
+        ${pageTabs({ '': 'Users', roles: 'Roles', acls: 'ACLs', quotas: 'Quotas', routes: 'Stopped routes' })}
         ${login.data?.scopes && html`<p class="muted">You manage the users and roles named ${login.data.scopes.map(memberPattern).join(', ')}.</p>`}
         ${route.query.principal && html`<p class="muted">Only the rules that name ${route.query.principal} are shown.</p>`}
         ${whenLoaded(list, ({ items, total }) => dataTable({ columns, rows: items, total, cells, empty: emptyState(...empty) }))}`}`;

@@ -1,5 +1,4 @@
 // The list of topics, and one topic.
-import { ReaderTable } from '../components/consumers.js';
 import { contractNote, topicContract } from '../components/contract.js';
 import { askToDelete, nameQueues } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
@@ -8,6 +7,7 @@ import { askToPublish, MessageList, textField } from '../components/messages.js'
 import { PartitionTable } from '../components/partitions.js';
 import { askForPosition } from '../components/positions.js';
 import { askForRemoteStorage, remoteNote } from '../components/remote.js';
+import { ReceiverTable } from '../components/routes.js';
 import { settingsTable } from '../components/settings.js';
 import { deleteRecordButton, isStream, SubjectTable } from '../components/subjects.js';
 import { dataTable, emptyState, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
@@ -150,7 +150,7 @@ export const Topic = component(({ name }) => {
   }
 
   function currentTab({ settings, overridden, internal }) {
-    if (route.query.tab === 'readers') return ReaderTable({ url });
+    if (route.query.tab === 'receivers') return ReceiverTable({ url });
     if (route.query.tab === 'partitions') return PartitionTable({ owner: { topic: name } });
     if (route.query.tab === 'settings' && settings) return settingsTable({ url, settings, overridden, manual: 'reference/kafka.md#settings',
       actions: !internal && html`<button onclick=${() => askForRemoteStorage(url, settings)}>Remote storage</button>` });
@@ -172,7 +172,7 @@ export const Topic = component(({ name }) => {
       ${contractNote(topicContract(name, data.settings))}
       ${remoteNote(data.settings)}
       ${pageTabs({ '': 'Messages', ...isStream(data.settings) && { subjects: 'Subjects' },
-        readers: 'Groups and queues', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}
+        receivers: 'Receivers', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}
       ${currentTab(data)}
       ${HistoryCharts({ url: `${url}/history`, charts: CHARTS })}`)}`;
 });

@@ -6,9 +6,9 @@
 #include "node/api/operations/policies.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
-#include "node/service/access/access_admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/visible_owner.h"
 #include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
@@ -236,7 +236,7 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     api_set_management(result, &q->management);
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(q->vhost, q->name, scoped);
-    if (admin_visible_owner(session, ACL_QUEUE, scoped, q->user) != NULL)
+    if (view_visible_owner(session, ACL_QUEUE, scoped, q->user) != NULL)
         json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
         json_object_set_new(result, "created_ms", json_integer(q->created_ms));

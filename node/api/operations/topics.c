@@ -4,11 +4,11 @@
 #include "node/api/operations/admin.h"
 #include "node/api/operations/figures.h"
 #include "node/api/operations/offsets.h"
-#include "node/api/operations/readers.h"
+#include "node/api/operations/routes.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
-#include "node/service/access/access_admin.h"
 #include "node/service/topic_figures.h"
+#include "node/service/visible_owner.h"
 #include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
 #include "proto/label.h"
@@ -116,8 +116,8 @@ static const struct field topic_fields[] = {
     STRING("unused", OPTIONAL | LIST,
            "The names of those that are not set, and exist only for Kafka's tools."),
     OBJECT("partition_details", OPTIONAL | LIST, detail_fields, "All partitions, if figures is true."),
-    OBJECT("readers", OPTIONAL, reader_fields,
-           "The groups and queues that the user may describe, if figures is true."),
+    OBJECT("receivers", OPTIONAL, route_list_fields,
+           "The groups, and then all routes that can carry its records on, if figures is true."),
     {0},
 };
 
@@ -150,7 +150,7 @@ static json_t *summarize(const struct session *session, const struct topic_meta 
                                      partition_target(&topic->partitions[0]).count);
     /* The rest needs the same right as the settings. */
     api_set_management(summary, &(struct management){.manager = topic->management.manager});
-    if (admin_visible_owner(session, ACL_TOPIC, topic->name, topic->owner) != NULL)
+    if (view_visible_owner(session, ACL_TOPIC, topic->name, topic->owner) != NULL)
         json_object_set_new(summary, "owner", value_of_text(topic->owner));
     add_migration(summary, topic);
     return summary;
@@ -277,7 +277,7 @@ static void on_measured(struct api_call *call, json_t *rows)
 
 static void on_groups_listed(struct api_call *call, json_t *rows)
 {
-    readers_add_groups(call, json_object_get(((struct description *)call->state)->result, "readers"), rows);
+    routes_add_groups(call, json_object_get(((struct description *)call->state)->result, "receivers"), rows);
     on_measured(call, rows);
 }
 
@@ -301,10 +301,11 @@ static void get_topic(struct api_call *call)
         json_array_append_new(rows, row);
     }
     json_object_set_new(result, "partition_details", rows);
-    json_object_set_new(result, "readers", readers_create(call, topic));
+    json_t *receivers = routes_create_list();
+    json_object_set_new(result, "receivers", receivers);
     struct description *d = call->state = api_allocate(call, sizeof(*d));
     *d = (struct description){result, .pending = 2};
-    readers_gather_groups(call, topic->name, on_groups_listed);
+    routes_add_from_topic(call, receivers, topic, on_groups_listed);
     figures_gather_partitions(call, rows, on_measured);
 }
 

@@ -47,6 +47,7 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"quotas", RULE_FIRST},
     {"restore_done_bytes", RULE_FIRST},
     {"restore_size_bytes", RULE_FIRST},
+    {"routes_stopped", RULE_FIRST},
     {"schema_registry_bytes", RULE_FIRST},
     {"schema_subjects", RULE_FIRST},
     {"schemas", RULE_FIRST},

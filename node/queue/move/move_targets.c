@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
+#include "node/queue/routing/held_copies.h"
 #include "node/security/access_policy.h"
 #include "proto/error.h"
 #include "proto/queue/dependencies.h"
@@ -25,6 +26,7 @@ struct choosing {
     bool may_decline;
     bool may_vanish;               /* The queues of other users may decline the last copy too. */
     bool has_taker, has_own_taker; /* A queue accepts the message, and one of the source's owner does. */
+    const struct queue_meta *held; /* The queue that holds the copies of the present subscription. */
 };
 
 /* `target` may be NULL. */
@@ -96,7 +98,9 @@ static bool is_withheld(const struct mover *m, const struct queue_meta *source,
     struct forwarding own = {source->dead_letter_author, source->vhost, source, .to_queue = target},
                       inherited = own;
     inherited.author = policy_author(source->policy);
-    return guard_stops(m->runtime->guard, &own) || guard_stops(m->runtime->guard, &inherited);
+    const struct forwarding_guard guard = m->runtime->guard;
+    /* A denial of a team also stops the dead letters that have no author. */
+    return (guard.stops != NULL && guard.stops(guard.data, &own)) || guard_stops(guard, &inherited);
 }
 
 static bool has_native_limit(const struct queue_meta *q)
@@ -123,8 +127,10 @@ static bool readmits_exhausted(const void *choosing, const char *queue)
  * in its own queues, and a right on all names does not cover them. */
 static bool is_off_route(const struct choosing *c, const struct queue_meta *q)
 {
+    bool is_for_held_copies = c->held == q;
     return letter_completes_cycle(&c->mover->letter, q->name, readmits_exhausted, c) ||
-           (queue_name_is_internal(q->name) && !queue_name_is_internal(c->request->source->name));
+           (queue_name_is_internal(q->name) && !queue_name_is_internal(c->request->source->name) &&
+            !is_for_held_copies);
 }
 
 /* ---- reacting to the verdicts ---- */
@@ -268,14 +274,23 @@ static struct route_target route_subscription(struct mover *m, struct route_requ
 }
 
 /* As for a publish, a subscription's dead-letter queue takes what its own queue does not. A queue gets one
- * copy, in the form of the first way that leads to it. */
-static void add_subscriptions(struct choosing *c, const struct route_request *request)
+ * copy, in the form of the first way that leads to it. Returns false if the letter must wait. */
+static bool add_subscriptions(struct choosing *c, const struct route_request *request)
 {
     struct mover *m = c->mover;
     char queue[2 * QUEUE_NAME_MAX];
     for (size_t i = 0; i < m->route.walk.subscription_count; i++) {
         const struct subscription *s = m->route.walk.subscriptions[i];
-        struct route_target t = route_subscription(m, *request, i, s->queue);
+        const char *name = s->queue;
+        if (m->runtime->guard.stops != NULL && subscription_holds_copies(request->metadata, s)) {
+            c->held = metadata_held_queue(request->metadata, s);
+            if (c->held == NULL) {
+                (void)route_subscription(m, *request, i, s->queue); /* The service then creates the queue. */
+                return false;
+            }
+            name = c->held->name;
+        }
+        struct route_target t = route_subscription(m, *request, i, name);
         if (t.verdict == ROUTE_REJECT) {
             const struct route_target rescue = route_subscription(m, *request, i, s->dead_letter_queue);
             t = rescue.verdict != ROUTE_REJECT || t.queue == NULL ? rescue : t;
@@ -289,6 +304,7 @@ static void add_subscriptions(struct choosing *c, const struct route_request *re
             add_target(c, &t, has_rule ? route_rules[t.rule].obstacle : OBSTACLE_ROUTE_TO_SUBSCRIPTION,
                        s->is_raw ? NULL : s);
     }
+    return true;
 }
 
 static uint32_t spread(void *choosing)
@@ -340,7 +356,8 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
         return OBSTACLE_ROUTE_TOO_COSTLY;
     for (size_t i = 0; i < m->route.count; i++)
         add_target(&c, &m->route.targets[i], route_rules[m->route.targets[i].rule].obstacle, NULL);
-    add_subscriptions(&c, &request);
+    if (!add_subscriptions(&c, &request))
+        return OBSTACLE_ROUTE_TO_SUBSCRIPTION;
     keep_last_copies(&c);
     limit_copies(&c);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)

@@ -6,10 +6,12 @@
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/record.h"
 #include "node/cluster/secrets.h"
+#include "node/security/scope_rules.h"
 #include "node/security/user_tag.h"
 #include "node/service/access/authority.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
+#include "node/service/route_view.h"
 #include "node/session/access.h"
 #include "node/session/authorize.h"
 #include "proto/error.h"
@@ -43,6 +45,7 @@ struct change {
      * `operation` is NULL after a denial, which the authorizer records itself. */
     const char *operation, *resource;
     char name[TEXT_SIZE], detail[TEXT_SIZE];
+    uint64_t user_created; /* That of the user in `name` before its change, or 0. */
     struct acl_table *rules;
     void (*deleted)(struct admin_req *req, const struct acl *rule);
 };
@@ -78,10 +81,42 @@ static void report_deleted(void *data, const struct acl *rule)
     c->deleted(c->req, rule);
 }
 
+struct stopped_routes {
+    size_t count;
+    char names[TEXT_SIZE];
+};
+
+static void name_route(void *data, const struct route_view *route)
+{
+    struct stopped_routes *stopped = data;
+    char name[ROUTE_NAME_SIZE];
+    append(stopped->names, "%s%s", stopped->count++ > 0 ? ", " : "", route_view_name(route, name));
+}
+
+/* Kafka's and RabbitMQ's responses cannot list the routes that a deletion stops, so both logs do. */
+static void report_stopped_routes(struct change *c)
+{
+    struct service *s = c->session.service;
+    struct stopped_routes stopped = {0};
+    char user[2 * USER_NAME_MAX], names[2 * TEXT_SIZE];
+    const Flotilla__UserRecord *present = metadata_user(view_metadata(s), c->name);
+    if (present == NULL || present->created != c->user_created)
+        route_view_each_of_account(s, c->name, c->user_created, name_route, &stopped);
+    if (stopped.count == 0)
+        return;
+    append(c->detail, "%sstopped routes (%zu): %s", c->detail[0] != '\0' ? "; " : "", stopped.count,
+           stopped.names);
+    LOG(s->logger, LOG_WARN, "the deletion of a user has stopped its routes", "user=%s count=%zu routes=%s",
+        logger_quote(user, sizeof user, c->name), stopped.count,
+        logger_quote(names, sizeof names, stopped.names));
+}
+
 static void on_done(struct cluster_op *op)
 {
     struct change *c = op->data;
     struct admin_req *req = c->req;
+    if (op->status == 0 && c->user_created != 0)
+        report_stopped_routes(c);
     if ((!req->validate_only || op->status == ERR_CLUSTER_DENIED) && c->operation != NULL) {
         if (c->rules != NULL)
             acl_table_each(c->rules, NULL, audit_rule, c);
@@ -160,6 +195,8 @@ static void submit_user(struct change *c, Flotilla__AlterUser *body)
     const struct security_config *security = &c->session.service->config->security;
     char names[sizeof(security->super_users)], *list[sizeof(names) / 2], *rest;
     memcpy(names, security->super_users, sizeof(names));
+    const Flotilla__UserRecord *user = metadata_user(view_metadata(c->session.service), c->name);
+    c->user_created = user != NULL ? user->created : 0;
     body->name = c->name;
     body->administrators = list;
     for (char *name = strtok_r(names, ";", &rest); name != NULL; name = strtok_r(NULL, ";", &rest))
@@ -436,6 +473,11 @@ static const char *check_new_rule(const struct acl *rule)
     const char *fault = acl_check(rule);
     if (fault != NULL)
         return fault;
+    const char *scope = scope_of_account(acl_user_of(rule->principal));
+    if (scope != NULL && acl_denied_scope(rule) == NULL)
+        return rule->permission == ACL_DENY
+                   ? "a scope must be " SCOPE_RULE
+                   : "a scope can have only deny rules; grant rights to a role instead";
     bool is_prefix = rule->pattern == ACL_PREFIXED;
     if (strcmp(rule->name, ACL_WILDCARD) == 0)
         return is_prefix ? "* means all names only with the literal pattern type, not as a prefix" : NULL;
@@ -751,18 +793,6 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
     body.changes_storage = change->changes_storage;
     body.changes_fetch = change->changes[QUOTA_FETCH];
     submit(c, METADATA_COMMAND(ALTER_QUOTA, .alter_quota = &body));
-}
-
-const char *admin_visible_owner(const struct session *session, enum acl_resource resource, const char *name,
-                                const char *owner)
-{
-    if (owner == NULL || strcmp(owner, SESSION_ANONYMOUS) == 0)
-        return NULL;
-    bool is_visible = strcmp(owner, session->user) == 0 ||
-                      authorize_permits(session, ACL_READ, resource, name) ||
-                      authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME) ||
-                      authorize_permits(session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    return is_visible ? owner : NULL;
 }
 
 void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,

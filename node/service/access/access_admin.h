@@ -130,10 +130,6 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
  * NULL. */
 void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,
                         const char *vhost, const char *queue, const char *user, admin_cb cb);
-/* Returns the owner of the topic or queue with this resource name, or NULL if it is anonymous or hidden. It
- * is shown to itself, to readers, and to whoever may list users or quotas. */
-const char *admin_visible_owner(const struct session *session, enum acl_resource resource, const char *name,
-                                const char *owner);
 int admin_describe_quotas(const struct session *session,
                           void (*each)(void *data, const struct quota_meta *quota), void *data);
 /* Describes the quotas that name the session's user or the default user, which needs no right. */

@@ -109,16 +109,9 @@ static bool read_target(const struct webhooks *w, const struct queue_meta *q, st
            (t->secrets != NULL || q->settings.webhook_secret == NULL);
 }
 
-/* A webhook counts as a client, which has TLS if its URL has. Decrypting that is rarely necessary. */
 static bool is_denied(const struct webhooks *w, const struct queue_meta *q)
 {
-    char text[SECRET_TEXT_SIZE];
-    if (webhook_is_revoked(w->service, q))
-        return true;
-    if (queue_admits_webhook(w->service, q, false) && queue_admits_webhook(w->service, q, true))
-        return false;
-    const char *url = cluster_queue_setting(w->service->cluster, q, "webhook-url", text);
-    return !queue_admits_webhook(w->service, q, url != NULL && strncasecmp(url, "https:", 6) == 0);
+    return webhook_stop_cause(w->service, q) != STOP_NONE;
 }
 
 /* ---- attempts ---- */
@@ -431,10 +424,11 @@ static void open_if_missing(void *data, const struct queue_meta *q)
     char queue[2 * QUEUE_NAME_MAX], user[2 * USER_NAME_MAX];
     HASH_FIND(hh, w->hooks, &q->id, sizeof(q->id), h);
     if (webhook_is_revoked(w->service, q))
-        LOG_LIMITED(&w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
-                    "a webhook is stopped because its author may not read the messages", "queue=%s user=%s",
-                    logger_quote(queue, sizeof(queue), q->name),
-                    logger_quote(user, sizeof(user), q->webhook_author->user));
+        LOG_LIMITED(
+            &w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
+            "a webhook is stopped because its author may not read the messages", "queue=%s user=%s",
+            logger_quote(queue, sizeof(queue), q->name),
+            logger_quote(user, sizeof(user), q->webhook_author != NULL ? q->webhook_author->user : ""));
     else if (is_denied(w, q))
         LOG_LIMITED(&w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
                     "a webhook is stopped because a Policy denies it the messages", "queue=%s",

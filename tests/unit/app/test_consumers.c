@@ -469,7 +469,17 @@ static const json_t *readers(struct client *c)
 {
     json_decref(result);
     assert_int_equal(client_run(c, &result, "getTopic", "{'topic': 't', 'figures': true}"), 0);
-    return json_object_get(result, "readers");
+    return json_object_get(result, "receivers");
+}
+
+static const char *reader_names(struct client *c)
+{
+    static char names[64];
+    const json_t *items = json_object_get(readers(c), "items");
+    names[0] = '\0';
+    for (size_t i = 0; i < json_array_size(items); i++)
+        strcat(names, json_string_value(json_object_get(json_array_get(items, i), "to")));
+    return names;
 }
 
 static void test_topic_lists_the_readers_that_the_user_may_describe(void **state)
@@ -482,19 +492,20 @@ static void test_topic_lists_the_readers_that_the_user_may_describe(void **state
     local_nodes_connect(cluster, 0, &client);
     create_topic(&client, "t", 2, NODES, id);
     create_topic(&client, "other", 1, NODES, id);
-    expect(readers(&client), "{'groups': [], 'queues': [], 'incomplete': false}");
+    expect(readers(&client), "{'items': [], 'omitted': false, 'incomplete': false}");
     RUN("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'filter': 'a = 1'}}");
     RUN("putQueue", "{'queue': 'r', 'settings': {'topic': 'other'}}");
     for (char group = 'd'; group >= 'a'; group--)
         AWAIT(client_run(&client, NULL, "resetGroup", "{'group': '%c', 'topic': '%s', 'to': 'end'}", group,
                          group == 'c' ? "other" : "t") == 0);
     run_ms(10000);
-    expect(readers(&client), "{'groups': ['a', 'b', 'd'], 'queues': [{'name': 'q', 'vhost': '/', 'filter': "
-                             "'a = 1'}], 'incomplete': false}");
+    expect(readers(&client), "{'omitted': false, 'incomplete': false}");
+    assert_string_equal(reader_names(&client), "abdq");
     allow("ann", "describe", "topic", "t");
     allow("ann", "describe", "group", "b");
     local_nodes_connect_as(cluster, 1, &ann, "ann");
-    expect(readers(&ann), "{'groups': ['b'], 'queues': []}");
+    expect(readers(&ann), "{'omitted': true}");
+    assert_string_equal(reader_names(&ann), "b");
     client_close(&ann);
     sim_host_freeze(cluster->hosts[2]);
     expect(readers(&client), "{'incomplete': true}");

@@ -13,7 +13,8 @@
 /* ---- rules as JSON ---- */
 
 const struct field acl_fields[] = {
-    STRING("principal", REQUIRED, "User:NAME, User:* for every user, or Role:NAME."),
+    STRING("principal", REQUIRED,
+           "User:NAME, User:* for every user, Role:NAME, or User:Scope:SCOPE to deny something to a team."),
     STRING("permission", OPTIONAL, "allow, which is the default, or deny."),
     STRING("operation", REQUIRED, "all, " OPERATIONS "."),
     STRING("resource", REQUIRED, RESOURCES "."),

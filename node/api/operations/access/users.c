@@ -1,5 +1,6 @@
 /* The operations on users, their passwords and their access keys. */
 #include "node/api/operations/access/access.h"
+#include "node/api/operations/routes.h"
 #include "node/api/values.h"
 #include "node/security/roles.h"
 #include "node/service/access/authority.h"
@@ -357,9 +358,27 @@ static void set_password(struct api_call *call)
     store_password(call, api_string(call, "user", NULL), USER_MUST_EXIST);
 }
 
+static const struct field deletion_fields[] = {
+    ACCESS_CHANGE_FIELDS,
+    OBJECT(
+        "routes", OPTIONAL, route_list_fields,
+        "The user's webhooks, subscriptions and redrives, which the deletion stops, in their former state."),
+    {0},
+};
+
+static void on_deleted(struct admin_req *req, int status)
+{
+    const struct api_call *call = req->data;
+    api_finish_access(req, status, json_pack("{sO}", "routes", call->state));
+}
+
 static void delete_user(struct api_call *call)
 {
-    admin_delete_user(call->session, api_access_req(call), api_string(call, "user", NULL), on_changed);
+    const char *user = api_string(call, "user", NULL);
+    call->state = api_keep(call, routes_create_list());
+    if (authority_manages_user(call->session, user))
+        routes_add_of_account(call, call->state, user);
+    admin_delete_user(call->session, api_access_req(call), user, on_deleted);
 }
 
 /* The client generates the key, so a retry cannot create a second one, and no node ever returns a secret. A
@@ -404,7 +423,7 @@ const struct api_operation user_operations[] = {
     {"deleteUser", "DELETE", "/v1/users/{user}", "Delete a user with its roles, but not its ACLs and quotas",
      "alter on the cluster or the scope",
      .parameters = (const struct field[]){USER_FIELD("user"), ACCESS_DRY_RUN_FIELD, {0}},
-     .result = change_fields, .error_if_done = ERR_NOT_FOUND, .run = delete_user},
+     .result = deletion_fields, .error_if_done = ERR_NOT_FOUND, .run = delete_user},
     {"listAccessKeys", "GET", "/v1/access-keys", "List the access keys, without their secrets",
      "describe on the cluster or alter on the scope",
      .parameters =

@@ -7,10 +7,12 @@
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
+#include "node/queue/routing/held_copies.h"
 #include "node/queue/runtime.h"
 #include "node/selector/selector.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect/inspect.h"
+#include "node/service/queues/move_tasks/releases.h"
 #include "node/session/access.h"
 #include "node/session/author.h"
 #include "proto/queue/death.h"
@@ -37,6 +39,7 @@ struct move_task_runner {
     struct service *service;
     struct session session; /* Reads the final counts, even if the user has lost the right. */
     struct task_run *runs;  /* By queue id. */
+    struct releases *releases;
     struct env_timer review;
     uint64_t messages, failures;
     struct metric runs_metric, messages_metric, failures_metric;
@@ -415,7 +418,10 @@ static void start_if_missing(void *data, const struct queue_meta *q)
                            .is_counting = task->is_counting};
     snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
     snprintf(r->source, sizeof(r->source), "%s", task->source);
-    session_init_author(&r->session, &runner->service->sessions, task->author);
+    if (task->author == NULL && queue_holds_copies(q)) /* The task of a release has no client. */
+        session_init_internal(&r->session, &runner->service->sessions);
+    else
+        session_init_author(&r->session, &runner->service->sessions, task->author);
     HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
     continue_in(r, 0);
 }
@@ -430,6 +436,7 @@ static void on_review(struct env_timer *timer)
             async_cancel(&r->inspection.async);
     }
     metadata_each_queue_with_job(view_metadata(runner->service), start_if_missing, runner);
+    releases_review(runner->releases);
 }
 
 void move_task_runner_review(struct move_task_runner *runner)
@@ -448,6 +455,7 @@ struct move_task_runner *move_task_runner_create(struct service *s)
     struct move_task_runner *runner = memory_zalloc(sizeof(*runner));
     runner->service = s;
     session_init_internal(&runner->session, &s->sessions);
+    runner->releases = releases_create(s);
     metrics_add_gauge(s->metrics, &runner->runs_metric, "flotilla_queue_move_tasks",
                       "Move tasks that this node runs.", "", count_runs, runner);
     metrics_add_counter(s->metrics, &runner->messages_metric, "flotilla_queue_move_task_messages_total",
@@ -471,6 +479,7 @@ void move_task_runner_destroy(struct move_task_runner *runner)
             free(r);
         }
     }
+    releases_destroy(runner->releases);
     env_timer_stop(env, &runner->review);
     metrics_remove(&runner->runs_metric);
     metrics_remove(&runner->messages_metric);

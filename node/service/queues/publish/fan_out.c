@@ -1,8 +1,11 @@
 #include "node/service/queues/publish/fan_out.h"
 #include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
+#include "node/queue/routing/held_copies.h"
 #include "node/security/access_policy.h"
+#include "node/security/user_tag.h"
 #include "node/service/forwarding.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
@@ -17,6 +20,7 @@ enum {
     ADDED_HEADER_BYTES = 128,
     ENVELOPE_BYTE_COST = 10,
     ENVELOPE_HEADER_COST = 1000,
+    CREATION_INTERVAL_MS = 100, /* Between the creations of held queues for dead letters. */
 };
 
 /* The recipients are stored, as a sorted array. Each is a subscription's id, and then the id of the queue for
@@ -26,6 +30,7 @@ enum { RECIPIENT_KEY_SIZE = SUBSCRIPTION_ID_SIZE - 1, RECIPIENT_SIZE = RECIPIENT
 struct fan_out {
     struct service *service;
     struct log_limit drop_log;
+    uint64_t next_creation_ms;
 
     /* Of the last placement. */
     size_t counts[NOTIFICATION_RESULTS];
@@ -112,6 +117,11 @@ size_t fan_out_copy_count(const struct bytes *recipients)
     return count;
 }
 
+static bool is_dead_letter_queue_of(const struct subscription *s, const struct queue_meta *q)
+{
+    return strcmp(q->name, s->queue) != 0 && !queue_holds_copies(q);
+}
+
 /* The fan-out of an original can be repeated, so a queue must remember an id as long as the topic. */
 static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q,
                     size_t envelope_bytes)
@@ -119,7 +129,7 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
     bool has_id = fan_out_has_fifo_id(s->topic, &p->placement->record),
          has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
     /* A standard dead-letter queue takes the duplicates, because it is there to keep the message. */
-    bool is_redriven = strcmp(q->name, s->queue) != 0,
+    bool is_redriven = is_dead_letter_queue_of(s, q),
          needs_window = q->settings.ordered_by_key || !is_redriven;
     if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < FIFO_TOPIC_WINDOW_MS))
         return attempt_reject(
@@ -147,13 +157,6 @@ static const char *check_wrapping(const struct service *service, const struct qu
     if (contract_of_queue(cluster_metadata(service->cluster), q, &owner))
         return "the queue has a contract";
     return body_size > WRAPPED_BODY_MAX ? "the body is larger than 1 MiB" : NULL;
-}
-
-static bool policies_admit(const struct service *service, const struct subscription *s,
-                           const struct queue_meta *q)
-{
-    return policy_rules_admit(q->access_rules, s->topic) &&
-           topic_admits_receiver(service, s->vhost, s->topic, true);
 }
 
 static int add_wrapped(struct placing *p, const struct subscription *s, const struct queue_meta *q)
@@ -188,7 +191,7 @@ static int add_queue(struct placing *p, const struct subscription *s, const stru
     if (q == NULL)
         return ERR_NO_ROUTE;
     p->placement->routing_cost += policy_rules_cost(q->access_rules);
-    if (!policies_admit(service, s, q))
+    if (!subscription_policies_admit(service, s, q))
         return attempt_reject(p->attempt, ERR_QUEUE_DENIED,
                               "a Policy keeps the messages of topic '%s' from queue '%s'", s->topic, q->name);
     return s->is_raw ? add_copy(p, s, q, 0) : add_wrapped(p, s, q);
@@ -201,7 +204,7 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
     if (q == NULL)
         f->counts[NOTIFICATION_DROPPED]++;
     else
-        f->counts[strcmp(q->name, s->queue) == 0 ? NOTIFICATION_ROUTED : NOTIFICATION_REDRIVEN]++;
+        f->counts[is_dead_letter_queue_of(s, q) ? NOTIFICATION_REDRIVEN : NOTIFICATION_ROUTED]++;
 
     const struct queue_meta *own =
         q == NULL ? metadata_queue(p->attempt->metadata, s->vhost, s->queue) : NULL;
@@ -215,8 +218,37 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
     }
 }
 
+/* The subscription's own queue checks the copy when it is released. A policy applies now as well. */
+static void add_held_copy(struct placing *p, const struct subscription *s, bool is_undecided)
+{
+    struct placement_attempt *a = p->attempt;
+    const struct queue_meta *own = metadata_queue(a->metadata, s->vhost, s->queue),
+                            *held = metadata_held_queue(a->metadata, s);
+    const char *refusal = held == NULL && a->history->inbox_errors != NULL
+                              ? id_map_find(a->history->inbox_errors, fan_out_held_queue_key(s))
+                              : NULL;
+    int status = 0;
+    if (is_undecided)
+        status = attempt_reject_undecided(a);
+    else if (!subscription_policies_admit(p->f->service, s, own))
+        status = add_queue(p, s, own); /* It fails with the reason. */
+    else if (refusal != NULL)
+        status = attempt_reject(a, ERR_LIMIT_REACHED, "the stopped subscription cannot hold its messages: %s",
+                                refusal);
+    else if (held == NULL)
+        p->placement->lacks_held_queue = s;
+    else
+        status = add_queue(p, s, held);
+    if (status != 0 || held != NULL)
+        note_recipient(p, s, status == 0 ? held : NULL);
+}
+
 static void add_subscription(struct placing *p, const struct subscription *s, bool is_undecided)
 {
+    if (subscription_is_held(p->f->service, s)) {
+        add_held_copy(p, s, is_undecided);
+        return;
+    }
     if (subscription_withholds(p->f->service, s)) /* Its dead-letter queue must not get the message either. */
         return;
     const struct metadata *m = p->attempt->metadata;
@@ -239,7 +271,8 @@ static void add_if_claimed(struct placing *p, const struct subscription *s, cons
                                          ? bsearch(s->id, claimed->data, claimed->size / RECIPIENT_SIZE,
                                                    RECIPIENT_SIZE, compare_recipients)
                                          : NULL;
-    if (recipient == NULL || subscription_withholds(p->f->service, s))
+    if (recipient == NULL ||
+        (!subscription_is_held(p->f->service, s) && subscription_withholds(p->f->service, s)))
         return;
     const struct queue_meta *q = metadata_queue_by_id(cluster_metadata(p->f->service->cluster),
                                                       load_be64(recipient + RECIPIENT_KEY_SIZE));
@@ -304,14 +337,76 @@ int fan_out_place(struct placement_attempt *a)
     return 0;
 }
 
+/* ---- the queues of held copies ---- */
+
+uint64_t fan_out_held_queue_key(const struct subscription *s)
+{
+    return ~user_tag(s->author->user); /* It differs from every subscriber_owner. */
+}
+
+/* The queue counts towards the shares and the quota of the deleted user, and thus of its scope. */
+void fan_out_create_held_queue(struct service *service, struct cluster_op *op,
+                               char account[USER_NAME_MAX + 1], const struct subscription *s,
+                               void (*cb)(struct cluster_op *op))
+{
+    static const struct queue_setting settings[] = {
+        {"dead-letter", "drop"}, {"dedup-window", "5m"}, {"order", "key"}};
+    const struct queue_setting attributes[] = {{HELD_QUEUE_ATTRIBUTE, s->queue},
+                                               {HELD_TOPIC_ATTRIBUTE, s->topic}};
+    char name[QUEUE_NAME_MAX + 1];
+    held_queue_name(s, name);
+    snprintf(account, USER_NAME_MAX + 1, "%s", sessions_account(&service->sessions, s->author->user));
+    op->requester = account;
+    const struct queue_spec spec = {s->vhost,
+                                    name,
+                                    settings,
+                                    is_fifo(s->topic) ? 3 : 1,
+                                    .user = s->author->user,
+                                    .management = {.attributes = attributes, .attribute_count = 2}};
+    cluster_create_queue(service->cluster, op, &spec, cb);
+}
+
+struct unattended_creation {
+    struct cluster_op op;
+    char account[USER_NAME_MAX + 1];
+};
+
+static void on_created(struct cluster_op *op)
+{
+    free(container_of(op, struct unattended_creation, op));
+}
+
+/* The letter waits, and asks again if this fails. */
+static void create_for_letter(struct fan_out *f, const struct subscription *s)
+{
+    uint64_t now_ms = env_now_ms(f->service->env);
+    if (now_ms < f->next_creation_ms || metadata_held_queue(cluster_metadata(f->service->cluster), s) != NULL)
+        return;
+    f->next_creation_ms = now_ms + CREATION_INTERVAL_MS;
+    struct unattended_creation *c = memory_zalloc(sizeof *c);
+    fan_out_create_held_queue(f->service, &c->op, c->account, s, on_created);
+}
+
+/* ---- dead letters ---- */
+
+/* Returns true if the subscription passes its copies to this queue now. */
+static bool may_receive(struct service *service, const struct subscription *s, const struct queue_meta *q)
+{
+    if (!subscription_is_held(service, s))
+        return !subscription_withholds(service, s) && subscription_policies_admit(service, s, q);
+    create_for_letter(service->queue_router->placer->fan_out, s);
+    return queue_holds_copies(q) &&
+           subscription_policies_admit(
+               service, s, metadata_queue(cluster_metadata(service->cluster), s->vhost, s->queue));
+}
+
 const struct record *fan_out_letter(struct service *service, const struct subscription *s,
                                     const struct queue_meta *q, const struct record *letter)
 {
     struct notifier *n = service->extensions.notifier;
     if (n == NULL)
         return NULL;
-    if (q != NULL && (subscription_withholds(service, s) || fan_out_needs_claim(s->topic, letter) ||
-                      !policies_admit(service, s, q) ||
+    if (q != NULL && (!may_receive(service, s, q) || fan_out_needs_claim(s->topic, letter) ||
                       (!s->is_raw && check_wrapping(service, q, letter->value_size) != NULL)))
         return NULL;
     if (q != NULL && s->is_raw)

@@ -36,6 +36,15 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
 const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
                                          const struct subscription *s);
 
+/* Creates the queue that a placement's `lacks_held_queue` names (held_copies.h). `account` is storage that
+ * must last until the callback. */
+struct cluster_op;
+void fan_out_create_held_queue(struct service *service, struct cluster_op *op,
+                               char account[USER_NAME_MAX + 1], const struct subscription *s,
+                               void (*cb)(struct cluster_op *op));
+/* Returns the key under which placement_history.inbox_errors has a refusal of that creation. */
+uint64_t fan_out_held_queue_key(const struct subscription *s);
+
 /* Returns a dead letter in the form in which the queue stores it for the subscription, or NULL if a publish
  * could not reach the queue either. It is valid until the next call of the notifier. If `q` is NULL, the
  * letter was admitted earlier, and the call fails only without a notifier. */

@@ -271,7 +271,7 @@ static int place_in_queues(struct placement_attempt *a)
         status = attempt_add_subscribers(a);
     for (size_t i = 0; !a->placement->is_for_subscribers && i < p->route.count && status == 0; i++)
         status = attempt_add_target(a, &p->route.targets[i]);
-    if (status == 0 && p->targets.size == 0)
+    if (status == 0 && p->targets.size == 0 && a->placement->lacks_held_queue == NULL)
         status = check_untaken(a);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;

@@ -63,6 +63,7 @@ struct placement {
     size_t contract_count;
     const struct queue_meta
         *lacks_inbox; /* If not NULL, that queue must get one before the message is stored. */
+    const struct subscription *lacks_held_queue; /* Likewise; see fan_out_create_held_queue. */
     /* If true, the message has a deduplication id for a FIFO topic, which must claim it first (fifo_claim.h).
      */
     bool needs_claim;

@@ -132,11 +132,12 @@ struct publisher {
     uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
     uint64_t known_sequence;    /* The same for the last catch-up that has succeeded. */
     struct cluster_op inbox_creation;
-    uint64_t inbox_sequence;    /* The message for which that is pending, or 0. */
-    uint64_t inbox_owner;       /* The subscriber_owner of its queue. */
-    struct id_map inbox_errors; /* Why an inbox was refused, by owner, until no message is held. */
-    struct fifo_claim *claim;   /* May be NULL. It is for the first held message. */
-    bool has_omitted_copy;      /* publisher_send_original has left out a queue. */
+    uint64_t inbox_sequence;               /* The message for which that is pending, or 0. */
+    uint64_t inbox_owner;                  /* The subscriber_owner of its queue. */
+    char inbox_account[USER_NAME_MAX + 1]; /* For fan_out_create_held_queue. */
+    struct id_map inbox_errors;            /* Why an inbox was refused, by owner, until no message is held. */
+    struct fifo_claim *claim;              /* May be NULL. It is for the first held message. */
+    bool has_omitted_copy;                 /* publisher_send_original has left out a queue. */
     struct {
         struct publisher_message *message; /* NULL unless one waits for memory for its copies. */
         size_t bytes;

@@ -2,9 +2,9 @@
  *
  * A message is held, with the publisher's later messages, while it needs one of these: a routing lease
  * (routing_lease.h), a catch-up with the metadata log because its exchange or topic is unknown, the creation
- * of an inbox, a check against a contract (publish_check.h), a turn (pace.h), the claim of its id at a FIFO
- * topic (fifo_claim.h), or memory for its copies. A publisher has at most one such wait. All but the last two
- * serve many messages. */
+ * of an inbox or a held queue, a check against a contract (publish_check.h), a turn (pace.h), the claim of
+ * its id at a FIFO topic (fifo_claim.h), or memory for its copies. A publisher has at most one such wait. All
+ * but the last two serve many messages. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
@@ -161,14 +161,22 @@ static void catch_up(struct publisher *p)
     cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
 }
 
-static void create_inbox(struct publisher *p, const struct publisher_message *m, const struct queue_meta *q)
+/* Creates one of the logs that the placement lacks. */
+static void create_inbox(struct publisher *p, const struct publisher_message *m,
+                         const struct placement *placement)
 {
     if (publisher_is_waiting(p))
         return;
+    const struct queue_meta *q = placement->lacks_inbox;
     p->inbox_sequence = m->sequence;
-    p->inbox_owner = subscriber_owner(p->session, q);
+    p->inbox_owner =
+        q != NULL ? subscriber_owner(p->session, q) : fan_out_held_queue_key(placement->lacks_held_queue);
     p->inbox_creation = (struct cluster_op){0};
-    cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
+    if (q != NULL)
+        cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
+    else
+        fan_out_create_held_queue(p->router->service, &p->inbox_creation, p->inbox_account,
+                                  placement->lacks_held_queue, on_inbox_created);
 }
 
 static void on_claimed(void *data, const struct fifo_outcome *outcome);
@@ -252,8 +260,8 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
         catch_up(p);
         return false;
     }
-    if (status == 0 && placement.lacks_inbox != NULL) {
-        create_inbox(p, m, placement.lacks_inbox);
+    if (status == 0 && (placement.lacks_inbox != NULL || placement.lacks_held_queue != NULL)) {
+        create_inbox(p, m, &placement);
         return false;
     }
     if (status == 0 && placement.contract_count > 0)

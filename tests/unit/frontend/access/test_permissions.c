@@ -196,6 +196,9 @@ static const struct rule_row native_rows[] = {
     {CALL("putExchange", "{" THE_EXCHANGE ", 'type': 'topic'}"), {EXCHANGE(CREATE)}, .topic_is_new = true},
     {CALL("deleteExchange", "{" THE_EXCHANGE "}"), {EXCHANGE(DELETE)}},
     {CALL("bind", BINDING), {EXCHANGE(READ), QUEUE(WRITE)}},
+    {CALL("listRoutes", "{}"), LOGIN_ONLY}, /* all_protocols/test_routes.c tests what it shows. */
+    {CALL("adoptRoute", "{" THE_QUEUE "}"), {QUEUE(READ), QUEUE(ALTER)}, .result = ERR_NOT_FOUND},
+    {CALL("adoptRoute", "{" THE_QUEUE ", " THE_EXCHANGE "}"), {EXCHANGE(READ), QUEUE(WRITE)}, .result = ERR_NOT_FOUND},
     {CALL("unbind", BINDING), {EXCHANGE(READ), QUEUE(WRITE)}},
     {CALL("putPolicy", "{'policy': 'p', 'pattern': '^none$'}"), {CLUSTER(ALTER)}},
     {CALL("putPolicy", "{'policy': 'p', 'pattern': '^none$', 'operator': true}"), {CLUSTER(ALTER)}},

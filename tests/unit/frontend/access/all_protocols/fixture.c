@@ -368,8 +368,14 @@ bool was_reached(const struct subscriber *r)
 
 void deny_sources(void)
 {
+    deny_sources_to("User:alice");
+}
+
+void deny_sources_to(const char *principal)
+{
     for (size_t i = 0; i < COUNT(sources); i++) {
         struct acl rule = sources[i];
+        rule.principal = principal;
         rule.permission = ACL_DENY;
         access_node_add_rule(&node, rule);
     }

@@ -95,6 +95,7 @@ struct subscriber *open_path(size_t index, const struct path *path);
 void send_text(struct subscriber *r, const char *text);
 void close_reader(struct subscriber *r);
 void deny_sources(void);
+void deny_sources_to(const char *principal);
 void revoke_sources(void);
 void send_secret(void);
 bool was_reached(const struct subscriber *r);

@@ -29,7 +29,7 @@ static const char *const passive_requests[] = {
     "api: getCluster, listTopics, getTopic, deleteTopic, listPartitions, produceRecord, listTopicSubjects",
     "api: purgeSubject, deleteRecord, listVhosts, putVhost, deleteVhost, listQueues, getQueue",
     "api: checkQueueSecrets, seekQueue, deleteQueue, listConsumers, listExchanges, getExchange",
-    "api: previewRemovals",
+    "api: previewRemovals, listRoutes, adoptRoute",
     "api: deleteExchange, listBindings, unbind, listPolicies, getPolicy, putPolicy, deletePolicy",
     "api: publishToQueue, publishToExchange, purgeQueue, settleMessage, listOffsets, trimTopic, listGroups",
     "api: getGroup, deleteGroup, resetGroup, shiftGroup, removeGroupMember, listTransactions",

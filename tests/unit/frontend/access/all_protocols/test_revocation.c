@@ -151,6 +151,32 @@ static void test_no_path_delivers_after_a_denial_of_its_source(void **state)
     assert_int_equal(count_failures(needs_no_source), 0);
 }
 
+static void test_no_path_delivers_after_a_denial_of_the_users_scope(void **state)
+{
+    (void)state;
+    open_paths();
+    deny_sources_to("User:Scope:ali");
+    assert_int_equal(count_failures(needs_no_source), 0);
+}
+
+static void test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope(void **state)
+{
+    (void)state;
+    access_node_add_rule(
+        &node, (struct acl){ACL_SCOPE, ACL_LITERAL, "team.", "User:alice", "*", ACL_ALTER, ACL_ALLOW});
+    open_paths();
+    deny_sources_to("User:Scope:team.");
+    assert_int_equal(count_failures(needs_no_source), 0);
+}
+
+static void test_every_path_delivers_after_a_denial_of_another_scope(void **state)
+{
+    (void)state;
+    open_paths();
+    deny_sources_to("User:Scope:bo");
+    assert_int_equal(count_failures(is_any), 0);
+}
+
 static void test_no_path_delivers_after_the_rules_for_its_source_are_deleted(void **state)
 {
     (void)state;
@@ -265,6 +291,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_every_path_delivers_after_an_unrelated_change),
         TEST(test_no_path_delivers_after_a_denial_of_its_source),
+        TEST(test_no_path_delivers_after_a_denial_of_the_users_scope),
+        TEST(test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope),
+        TEST(test_every_path_delivers_after_a_denial_of_another_scope),
         TEST(test_no_path_delivers_after_the_rules_for_its_source_are_deleted),
         TEST(test_no_path_delivers_after_a_denial_of_all_queues),
         TEST(test_no_path_delivers_after_the_user_is_deleted_and_created_again),
