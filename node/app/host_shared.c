@@ -1,6 +1,6 @@
 #include "node/app/host_shared.h"
 #include "node/frontend/common/ports/spread.h"
-#include "node/security/audit.h"
+#include "node/security/audit_file.h"
 #include "node/session/host_limits.h"
 #include "node/storage/disk_state.h"
 #include "node/storage/wal/wal_shared.h"

@@ -14,6 +14,7 @@
 #include "node/service/admin/control.h"
 #include "node/service/assembly/assembly.h"
 #include "node/service/assembly/queue_router.h"
+#include "node/service/audit_topic.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/queues/consume/events.h"
@@ -27,7 +28,7 @@
 #include "node/session/login/login.h"
 #include <inttypes.h>
 
-enum { DRAIN_CLIENTS_MS = 2000 };
+enum { DRAIN_CLIENTS_MS = 2000, DRAIN_AUDIT_MS = 1000 };
 
 static int start_queue_router(struct module_start *s)
 {
@@ -193,6 +194,23 @@ static void stop_clone_runner(struct node *n)
 static void free_clone_runner(struct node *n)
 {
     clone_runner_destroy(n->service.clone_runner);
+}
+
+static int start_audit_topic(struct module_start *s)
+{
+    s->node->audit_topic = audit_topic_start(&s->node->service);
+    return 0;
+}
+
+static void stop_audit_topic(struct node *n)
+{
+    audit_topic_stop(n->audit_topic, n->clean ? DRAIN_AUDIT_MS : 0, node_stop_next, n);
+}
+
+static void free_audit_topic(struct node *n)
+{
+    audit_topic_destroy(n->audit_topic);
+    n->audit_topic = NULL;
 }
 
 static int start_frontends(struct module_start *s)
@@ -398,6 +416,7 @@ static const struct module modules[] = {
     {.stop_async = stop_registry},
     {.stop_async = stop_decoder},
     {.stop_async = await_other_cores},
+    {.start = start_audit_topic, .stop_async = stop_audit_topic, .free = free_audit_topic},
     {.stop_async = leave_shared_ports},
     {.stop_async = stop_http},
     {.stop_async = drain_clients},

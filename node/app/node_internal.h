@@ -54,6 +54,7 @@ struct node {
     bool has_addresses;
     struct keyring *keyring;
     struct audit *audit;
+    struct audit_topic *audit_topic;
     struct initial_users initial_users;
     struct definitions_file *definitions_file;
     struct oauth *oauth;

@@ -291,15 +291,19 @@ bool metrics_read(const struct metrics *m, const char *name, const char *labels,
     HASH_FIND_STR(m->families, name, family);
     if (family == NULL || family->kind == METRIC_HISTOGRAM)
         return false;
+    bool is_found = false;
     LIST_FOR_EACH (node, &family->metrics) {
         const struct metric *metric = LIST_ITEM(node, struct metric, node);
-        if (metric->kind == METRIC_CURSOR || strcmp(metric->labels, labels) != 0)
+        if (metric->kind == METRIC_CURSOR || (labels != NULL && strcmp(metric->labels, labels) != 0))
             continue;
-        *value = metric->kind == METRIC_COUNTER ? (double)*metric->counter
-                                                : metric->gauge.read(metric->gauge.data);
-        return true;
+        *value = (is_found ? *value : 0) + (metric->kind == METRIC_COUNTER
+                                                ? (double)*metric->counter
+                                                : metric->gauge.read(metric->gauge.data));
+        is_found = true;
+        if (labels != NULL)
+            break;
     }
-    return false;
+    return is_found;
 }
 
 const struct histogram *metrics_read_histogram(const struct metrics *m, const char *name)

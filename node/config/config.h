@@ -64,6 +64,10 @@ enum certificate_user {
     CERTIFICATE_SAN_EMAIL
 };
 
+enum audit_destination { AUDIT_TO_FILE, AUDIT_TO_SYSLOG, AUDIT_TO_TOPIC, AUDIT_DESTINATIONS };
+enum syslog_format { SYSLOG_RFC3164, SYSLOG_RFC5424 };
+#define SYSLOG_DEFAULT_SOCKET "/dev/log"
+
 /* The security settings. A text is empty if it is not set. */
 struct security_config {
     bool insecure;
@@ -96,6 +100,9 @@ struct security_config {
     bool audit_log;                        /* Applies only if access control is on. */
     char audit_log_file[CONFIG_PATH_SIZE]; /* If empty, the file is audit.log in the data directory. */
     uint64_t audit_log_bytes;              /* The file is rotated at this size. */
+    unsigned audit_destinations;           /* Has bit n for the enum audit_destination n. */
+    char audit_syslog_socket[108];         /* If empty, it is SYSLOG_DEFAULT_SOCKET. */
+    enum syslog_format audit_syslog_format;
 };
 
 /* The backup (docs/how-to/back-up.md). A restore uses the same keys and credentials with its own URL. */

@@ -133,10 +133,28 @@ static const char *super_users_problem(const char *list)
 #define NEEDS_ACCESS_CONTROL                                                                                 \
     " has no effect while access-control is off; set access-control to permissive or enforce"
 
-static const char *access_problem(const struct security_config *s)
+static const char *audit_problem(const struct security_config *s)
 {
+    const bool has_other_destination = (s->audit_destinations & ~(1u << AUDIT_TO_FILE)) != 0;
     if (!s->audit_log && is_set(s->audit_log_file))
         return "audit-log-file has no effect, because audit-log is false";
+    if (!s->audit_log && has_other_destination)
+        return "audit-log-destinations has no effect, because audit-log is false";
+    if (s->access_control == ACCESS_OFF && has_other_destination)
+        return "audit-log-destinations" NEEDS_ACCESS_CONTROL;
+    if (!(s->audit_destinations & 1u << AUDIT_TO_FILE) && is_set(s->audit_log_file))
+        return "audit-log-file has no effect; add file to audit-log-destinations";
+    if (!(s->audit_destinations & 1u << AUDIT_TO_SYSLOG) &&
+        (is_set(s->audit_syslog_socket) || s->audit_syslog_format != SYSLOG_RFC3164))
+        return "audit-syslog-socket and audit-syslog-format have no effect; add syslog to "
+               "audit-log-destinations";
+    return NULL;
+}
+
+static const char *access_problem(const struct security_config *s)
+{
+    if (audit_problem(s) != NULL)
+        return audit_problem(s);
     if (s->access_control == ACCESS_ENFORCE && s->super_users[strspn(s->super_users, "; ")] == '\0')
         return "access-control is enforce, but super-users is empty, so no user could create users or ACLs; "
                "name an administrator in super-users";

@@ -72,6 +72,12 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
     case SETTING_CHOICE:
         print_choices(s->choices, out, out_size);
         return;
+    case SETTING_CHOICES: {
+        size_t used = (size_t)snprintf(out, out_size, "one or more of ");
+        if (used < out_size)
+            print_choices(s->choices, out + used, out_size - used);
+        return;
+    }
     case SETTING_HOST:
         snprintf(out, out_size, "a host name or an IP address");
         return;
@@ -233,6 +239,23 @@ static int set_choice(const struct setting *s, void *field, const char *text, st
     return error_set(error, ERR_INVALID_CONFIG, "\"%.40s\" is not supported; allowed: %s", text, range);
 }
 
+static int set_choices(const struct setting *s, void *field, const char *text, struct error *error)
+{
+    unsigned mask = 0, index = 0;
+    do {
+        char item[48];
+        text += strspn(text, " ");
+        snprintf(item, sizeof(item), "%.*s", (int)strcspn(text, ","), text);
+        int rv = set_choice(s, &index, item, error);
+        if (rv != 0)
+            return rv;
+        mask |= 1u << index;
+        text += strcspn(text, ",");
+    } while (*text++ == ',');
+    memcpy(field, &mask, sizeof(mask));
+    return 0;
+}
+
 static int set_level(struct node_config *config, const char *text, struct error *error)
 {
     int level = log_level_parse(text);
@@ -307,6 +330,8 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
         return set_text(s, field, text, error);
     case SETTING_CHOICE:
         return set_choice(s, field, text, error);
+    case SETTING_CHOICES:
+        return set_choices(s, field, text, error);
     case SETTING_HOST:
         return host_parse(text, field, error);
     case SETTING_LISTENERS:
@@ -372,6 +397,11 @@ char *setting_format(const struct setting *s, const struct node_config *config)
     case SETTING_CHOICE:
     case SETTING_LEVEL:
         fprintf(out, "%s", (s->kind == SETTING_LEVEL ? levels : s->choices)[*(const unsigned *)field]);
+        break;
+    case SETTING_CHOICES:
+        for (unsigned i = 0, count = 0; s->choices[i] != NULL; i++)
+            if (*(const unsigned *)field & 1u << i)
+                fprintf(out, "%s%s", count++ > 0 ? ", " : "", s->choices[i]);
         break;
     case SETTING_SWITCH:
         fprintf(out, "%s", *(const bool *)field ? "true" : "false");

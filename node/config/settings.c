@@ -26,6 +26,8 @@ static const char *const peer_security_names[] = {"off", "accept", "prefer", "re
 static const char *const certificate_user_names[] = {"subject", "san-dns", "san-uri", "san-email", NULL};
 static const char *const start_role_names[] = {"primary", "standby", "restore", NULL};
 static const char *const access_control_names[] = {"off", "permissive", "enforce", NULL};
+static const char *const audit_destination_names[] = {"file", "syslog", "topic", NULL};
+static const char *const syslog_format_names[] = {"rfc3164", "rfc5424", NULL};
 
 static const struct setting table[] = {
     {"node-id", SETTING_NUMBER, FIELD(node_id), 1, 65535, "1", NULL,
@@ -164,10 +166,19 @@ static const struct setting table[] = {
     {"audit-log", SETTING_SWITCH, FIELD(security.audit_log), 0, 1, "true", NULL,
      "Whether logins, denials and changes are written to the audit log. It applies only if access-control is "
      "not off."},
+    {"audit-log-destinations", SETTING_CHOICES, CHOICE(security.audit_destinations, audit_destination_names),
+     0, 0, "file", NULL,
+     "Where the audit log goes: to audit-log-file, to the local syslog daemon, or to the replicated topic "
+     "__audit."},
     {"audit-log-file", SETTING_PATH, FIELD(security.audit_log_file), 0, 0, "",
      "audit.log in the data directory", "File of the audit log, which has one JSON object per line."},
     {"audit-log-bytes", SETTING_SIZE, FIELD(security.audit_log_bytes), 64 * KIB, 64 * GIB, "64MiB", NULL,
-     "Size at which the audit log is rotated."},
+     "Size at which audit-log-file is rotated. It is also the daily volume of the main audit log, which the "
+     "clients share, in every destination."},
+    {"audit-syslog-socket", SETTING_PATH, FIELD(security.audit_syslog_socket), 0, 0, "",
+     SYSLOG_DEFAULT_SOCKET, "Unix datagram socket of the syslog daemon that gets the audit log."},
+    {"audit-syslog-format", SETTING_CHOICE, CHOICE(security.audit_syslog_format, syslog_format_names), 0, 0,
+     "rfc3164", NULL, "Header of the audit log's syslog messages. journald understands only rfc3164."},
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
     {"disks-encrypted", SETTING_SWITCH, FIELD(disks_encrypted), 0, 1, "false", NULL,

@@ -8,6 +8,7 @@ enum setting_kind {
     SETTING_TEXT,
     SETTING_PATH,     /* Text. In a configuration file, a relative path is relative to that file. */
     SETTING_CHOICE,   /* Stored as an enum, whose value is the index in `choices`. */
+    SETTING_CHOICES,  /* A list, stored as unsigned with bit n for `choices[n]`. */
     SETTING_HOST,     /* Stored as char[ADDRESS_HOST_SIZE]. */
     SETTING_PORT,     /* Stored as uint16_t. */
     SETTING_NUMBER,   /* Stored as uint32_t. */
@@ -27,7 +28,7 @@ struct setting {
     enum setting_kind kind;
     size_t field;               /* Offset of the field in struct node_config. */
     size_t capacity;            /* Size of the field. For text this includes the terminator. */
-    const char *const *choices; /* The names of a SETTING_CHOICE, followed by NULL. */
+    const char *const *choices; /* The names of a SETTING_CHOICE(S), followed by NULL. */
     uint64_t min, max;
     const char *default_value; /* The default as text, or "" if there is none. */
     const char *derived;       /* Describes the behavior if the default is empty. */

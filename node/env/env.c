@@ -2,15 +2,16 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/env/activity.h"
+#include "node/env/compute.h"
 #include "node/env/corruption.h"
+#include "node/env/datagram.h"
 #include "node/env/env_ops.h"
+#include "node/env/flush_task.h"
 #include "node/env/half_close.h"
 #include "node/env/http_client.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/shared_dir.h"
-#include "node/env/compute.h"
-#include "node/env/flush_task.h"
 #include "proto/util/memory.h"
 #include <stdatomic.h>
 #include <string.h>
@@ -408,6 +409,14 @@ int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usa
 struct env_inodes env_inodes(struct env *env, const char *path)
 {
     return env->ops->inodes != NULL ? env->ops->inodes(env, path) : (struct env_inodes){0};
+}
+
+int env_send_datagrams(struct env *env, const char *path, const struct env_iovec *messages, size_t count,
+                       size_t *sent)
+{
+    *sent = 0;
+    return env->ops->send_datagrams != NULL ? env->ops->send_datagrams(env, path, messages, count, sent)
+                                            : ERR_UNSUPPORTED;
 }
 
 void env_process_usage(struct env *env, struct env_process_usage *usage)

@@ -49,6 +49,8 @@ struct env_ops {
     int (*listen)(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                   void (*cb)(void *data, struct env_stream *stream), void *data);
     int (*attach)(struct env *env, struct env_socket socket, struct env_stream **stream);
+    int (*send_datagrams)(struct env *env, const char *path, const struct env_iovec *messages, size_t count,
+                          size_t *sent); /* May be NULL. */
 
     void (*run)(struct env *env);
     void (*run_once)(struct env *env, bool wait);

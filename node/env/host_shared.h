@@ -16,7 +16,7 @@ struct host_shared {
     uint32_t core_count;        /* Only the cores below this number use these objects. */
     struct spread *spread;      /* frontend/common/spread.h */
     struct host_limits *limits; /* session/host_limits.h */
-    struct audit_file *audit;   /* security/audit.h */
+    struct audit_file *audit;   /* security/audit_file.h */
     struct disk_state *disk;    /* storage/disk_state.h */
     struct wal_shared *wal;     /* storage/wal/wal_shared.h */
 };

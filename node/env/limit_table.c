@@ -392,6 +392,17 @@ static const struct limit_spec table[LIMIT_IDS] = {
                USER, MEMORY, 1, 8, "delete unused ones, or raise memory-bytes; further ones have no chart"),
     FIXED(HISTORY_REPORT_BYTES, "history_report_bytes", "bytes of figures for the history", "core", DEGRADES,
           USER, 6 * MIB, 32, 256, "add nodes or cores; further topics, queues and groups have no chart"),
+
+    /* The audit log. */
+    FIXED(AUDIT_RATE_BYTES, "audit_rate_bytes", "bytes of audit events in 10 s", "core", DEGRADES, USER,
+          16 * MIB, 256 * KIB, 1 * MIB, "stop the client that the log's `dropped` events name"),
+    CONFIGURED(AUDIT_DAILY_BYTES, "audit_daily_bytes", "bytes of audit events in a day", "core", EVICTS, USER,
+               "a share of `audit-log-bytes`", 0, 0,
+               "raise audit-log-bytes; further events of the busiest clients go to the overflow log"),
+    FIXED(AUDIT_BUFFER_BYTES, "audit_buffer_bytes", "bytes of audit events that wait for one destination",
+          "core", DEGRADES, USER, 16 * MIB, 256 * KIB, 1 * MIB, "repair the destination of the audit log"),
+    FIXED(AUDIT_SOURCES, "audit_sources", "pairs of a client and a kind of audit event", "core", EVICTS, USER,
+          8192, 4, 16, "none is needed: further ones are counted together for each user"),
 };
 /* clang-format on */
 

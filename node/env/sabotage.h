@@ -121,6 +121,8 @@
     X(CONVERSION_DROPS_OWNERS, "a classic group converts without the owners of its partitions")              \
     X(OFFSET_RECORD_HIDDEN, "Kafka readers of __consumer_offsets miss the commits of partition 0")           \
     X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
+    X(AUDIT_NOT_RETRIED, "audit events that a destination has not taken count as written")                   \
+    X(AUDIT_REPEATED, "a batch for __audit gets a new idempotency key when it is retried")                   \
     X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \
     X(WAL_FREED_EARLY, "a WAL file is freed before the segments that it covers are synced")                  \
     X(WAL_RELOG_INCOMPLETE, "a log relogs without the bytes that it has written but not synced")             \

@@ -95,9 +95,9 @@ static const struct alert_rule rules[] = {
     {"transaction_overdue", ALERT_ON_NODE, ERROR, 60000, 10000,
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Repair the partitions that lack a leader or disk space, which `flotilla cluster status` shows."},
-    {"audit_incomplete", ALERT_ON_NODE, WARNING, 0, 10000,
-     "reference/authentication.md#limits-of-the-audit-log",
-     "Check the space and the permissions of audit-log-file, or stop the client that floods the audit log."},
+    {"audit_incomplete", ALERT_ON_NODE, WARNING, 0, 10000, "reference/audit-log.md#missing-events",
+     "Check the space and the permissions of audit-log-file, the syslog daemon and the topic __audit, or "
+     "stop the client that the log's dropped events name."},
     {"issuer_unreachable", ALERT_ON_NODE, WARNING, 40000, 5000, "reference/authentication.md#methods",
      "Repair the issuer or the network to it. The node's log has the cause, and the node retries every 10 "
      "s."},

@@ -30,7 +30,7 @@ static const struct metric_check {
     {"transaction_overdue", "flotilla_transaction_overdue_seconds", ABOVE, 5,
      "the node cannot finish a transaction, which blocks consumers of committed records", NULL},
     {"audit_incomplete", "flotilla_audit_write_errors_total", ROSE_WITHIN, 50,
-     "the node cannot write audit-log-file", NULL},
+     "the node cannot write to a destination of its audit log", NULL},
     {"audit_incomplete", "flotilla_audit_events_dropped_total", ROSE_WITHIN, 50,
      "the node omits events from its audit log", NULL},
     {"issuer_unreachable", "flotilla_oauth_keys", BELOW, 1,
@@ -49,7 +49,7 @@ static bool evaluate(const struct metric_check *check, struct metric_check_state
                      const struct metrics *m, uint64_t now_ms)
 {
     double previous = state->value, total;
-    if (!metrics_read(m, check->metric, "", &state->value))
+    if (!metrics_read(m, check->metric, NULL, &state->value))
         return false;
 
     switch (check->comparison) {

@@ -260,6 +260,7 @@ enum rpc_request_type {
     RPC_REQUEST_BACKUP = 22,  /* no headers; the payloads are archive.Request and archive.Response */
     RPC_REQUEST_RESTORE = 23, /* no headers; the request's payload is a restore.Report */
     RPC_REQUEST_SIBLING = 24, /* monitor.SiblingRequest, monitor.SiblingResponse */
+    RPC_REQUEST_AUDIT = 25,   /* only a payload; see service/audit_topic.c */
     RPC_REQUEST_TYPE_END
 };
 

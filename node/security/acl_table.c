@@ -442,7 +442,9 @@ struct decision {
     const struct access_request *request;
     enum acl_pattern pattern; /* See decide, also for the name. */
     const char *name;
-    const struct acl *rule; /* The first deny rule that matched; without one, the first allow rule. */
+    /* The first deny rule that matched. Without one, the first allow rule that has the resource's name, which
+     * an internal topic requires, or else the first allow rule. */
+    const struct acl *rule;
 };
 
 static void match_key(struct decision *d, const struct sorted_set *rules, const struct key *key)
@@ -451,7 +453,9 @@ static void match_key(struct decision *d, const struct sorted_set *rules, const 
     for (; at < rules->count && compare_key(key, rules->items[at]) == 0; at++) {
         const struct acl *rule = rules->items[at];
         bool overrides =
-            d->rule == NULL || (d->rule->permission == ACL_ALLOW && rule->permission == ACL_DENY);
+            d->rule == NULL || (d->rule->permission == ACL_ALLOW &&
+                                (rule->permission == ACL_DENY ||
+                                 (strcmp(rule->name, d->name) == 0 && strcmp(d->rule->name, d->name) != 0)));
         if (overrides && covers_operation(rule, d->request->operation))
             d->rule = rule;
     }

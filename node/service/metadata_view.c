@@ -149,7 +149,8 @@ const struct topic_meta *view_visible_topic_by_id(const struct session *session,
 
 static bool locates_coordinators(const struct session *session, const char *name)
 {
-    return session->is_authenticated && topic_name_is_internal(name);
+    return session->is_authenticated &&
+           (strcmp(name, OFFSETS_TOPIC) == 0 || strcmp(name, TRANSACTIONS_TOPIC) == 0);
 }
 
 struct topic_filter {

@@ -162,6 +162,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         r->id = client->request_id;
         list_push(&server->requests, &r->node);
         session_init(&r->session, &server->service->sessions, &listener, client->peer);
+        r->session.is_per_request = true;
         r->session.is_plaintext = !client->is_encrypted;
         if (client->user[0] != '\0')
             session_set_user(&r->session, client->user);

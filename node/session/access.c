@@ -41,6 +41,10 @@ bool access_audit(const struct session *session, struct audit_event event)
 {
     if (event.user == NULL)
         event.user = session->user;
+    if (session->is_authenticated || session->is_internal)
+        event.charged_user = session->user;
+    else if (event.kind == AUDIT_LOGIN && event.allowed)
+        event.charged_user = event.user;
     char roles[ROLE_LIST_SIZE] = "";
     if (session->sessions->audit != NULL && strcmp(event.user, session->user) == 0)
         authorize_each_role(session, role_list_collect, roles);

@@ -133,12 +133,18 @@ static struct verdict ask_table(const struct acl_table *acls, const struct acces
     return (struct verdict){allowed, rule != NULL ? CAUSE_RULE : CAUSE_NO_RULE, rule};
 }
 
-/* A lag monitor may read the offsets of all groups, but only by a rule that names their topic. */
+/* A lag monitor may read the offsets of all groups, and an auditor the audit log. */
+static bool reads_by_named_rule(const struct access_request *r)
+{
+    return r->resource == ACL_TOPIC && r->operation == ACL_READ &&
+           (strcmp(r->name, OFFSETS_TOPIC) == 0 || strcmp(r->name, AUDIT_TOPIC) == 0);
+}
+
 static struct verdict decide_internal(const struct sessions *s, const struct access_request *r)
 {
-    if (r->resource == ACL_TOPIC && r->operation == ACL_READ && strcmp(r->name, OFFSETS_TOPIC) == 0) {
+    if (reads_by_named_rule(r)) {
         struct verdict verdict = ask_table(metadata_acls(cluster_metadata(s->cluster)), r);
-        if (verdict.rule != NULL && strcmp(verdict.rule->name, OFFSETS_TOPIC) == 0)
+        if (verdict.rule != NULL && strcmp(verdict.rule->name, r->name) == 0)
             return verdict;
     }
     return (struct verdict){false, CAUSE_INTERNAL, NULL};
@@ -300,14 +306,32 @@ void authorize_each_role(const struct session *session, void (*each)(void *data,
 
 /* ---- recording ---- */
 
+/* Returns a number for the client's connection. Without one, the user's requests from one host within a
+ * minute count as a connection. Otherwise each read of __audit would cause the event that the next one reads.
+ */
+static uint64_t connection_of(const struct session *session)
+{
+    enum { MINUTE_MS = 60 * 1000 };
+    if (!session->is_per_request)
+        return session->id;
+    char host[SESSION_PEER_SIZE];
+    session_peer_host(session, host);
+    const uint64_t client =
+        (uint64_t)hash_bytes(session->user, strlen(session->user)) << 32 | hash_bytes(host, strlen(host));
+    return client + env_now_ms(session->sessions->env) / MINUTE_MS;
+}
+
 /* Returns NULL if this allowed request of the session is known to be in the audit log. Otherwise adds it to
  * the cache and returns its entry. */
 static uint64_t *note_first_use(struct authorizer *a, const struct session *session,
                                 enum acl_operation operation, enum acl_resource resource, const char *name)
 {
-    enum { RESOURCE_SHIFT = 5, SESSION_SHIFT = 12 };
-    uint32_t action = (uint32_t)session->id << SESSION_SHIFT | resource << RESOURCE_SHIFT | operation;
-    uint64_t key = (uint64_t)action << 32 | hash_bytes(name, strlen(name));
+    /* The odd factor spreads all bits of the connection, so no client can reach the keys of another by
+     * opening many connections. */
+    enum { RESOURCE_SHIFT = 40, OPERATION_SHIFT = 32 };
+    uint64_t key = connection_of(session) * UINT64_C(0x9e3779b97f4a7c15) ^
+                   ((uint64_t)resource << RESOURCE_SHIFT | (uint64_t)operation << OPERATION_SHIFT |
+                    hash_bytes(name, strlen(name)));
     uint64_t *set = a->audited[hash_bytes(&key, sizeof(key)) % AUDITED_SETS];
     unsigned way = 0;
     while (way < AUDITED_WAYS - 1 && set[way] != key)
@@ -450,7 +474,7 @@ static void append_cause(struct access_explanation *e, const struct access_reque
     case CAUSE_INTERNAL:
         append(e, "only super users may read or change the internal %s %s", acl_resource_name(r->resource),
                r->name);
-        if (r->operation == ACL_READ && strcmp(r->name, OFFSETS_TOPIC) == 0)
+        if (reads_by_named_rule(r))
             append(e, ", unless a rule that names it allows reading");
         break;
     case CAUSE_RULE:

@@ -47,6 +47,7 @@ void session_init_delegated(struct session *session, struct sessions *sessions, 
                                 .id = ++sessions->last_id,
                                 .user = SESSION_ANONYMOUS,
                                 .account = SESSION_ANONYMOUS,
+                                .is_per_request = true,
                                 .frontend = "internal",
                                 .listener = "internal"};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);

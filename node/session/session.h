@@ -34,6 +34,7 @@ struct session {
     char account[USER_NAME_MAX + 1]; /* Its metadata_account at the login, for fair shares. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
     bool is_internal;             /* See session_init_internal. */
+    bool is_per_request;          /* The client gets a new session for each request, as over HTTP. */
     bool is_lost;    /* Set by the frontend if the connection ends without the client's request. */
     bool is_leaving; /* Set by the frontend if the client has disconnected, while its requests still run. */
     /* Set by a frontend that does not read its socket while a request waits; see session_is_connected. */

@@ -106,7 +106,8 @@ def make_page(rows):
 
 def limits_with_test_of_share():
     """Returns the limits that a test fills for one user. One more test iterates over all pools of the sessions."""
-    paths = [*glob.glob("tests/unit/frontend/access/test_*shares.c"), "tests/unit/app/definitions/test_delegation.c"]
+    paths = [*glob.glob("tests/unit/frontend/access/test_*shares.c"), "tests/unit/app/definitions/test_delegation.c",
+             "tests/unit/security/test_audit.c"]
     cases = re.findall(r"(?:assert_share\w+\(|{)LIMIT_(\w+),", "".join(open(path).read() for path in paths))
     return {*cases, *re.findall(r"LIMIT_(USER_\w*BYTES)", open("tests/unit/frontend/access/test_user_memory.c").read())}
 
@@ -115,11 +116,11 @@ def check_rows(rows, ids, code):
     def passed_to(functions):
         return {name for call in re.findall(rf"(?:{functions})[^;]*", code) for name in re.findall(r"\bLIMIT_(\w+)", call)}
 
-    reported = passed_to(r"report\(|limit_watch\(|fair_pool_init\(|struct pool_spec")
+    reported = passed_to(r"report\(|limit_watch\(|fair_pool_init\(|audit_shares_init\(|struct pool_spec")
     for first, last in re.findall(r"id = LIMIT_(\w+); id <= LIMIT_(\w+); id\+\+\)\s+limit_watch", code):
         reported.update(ids[ids.index(first):ids.index(last) + 1])
     has_peak, used = passed_to("limit_admits"), set(re.findall(r"\bLIMIT_(\w+)", code))
-    shared = {"USER": passed_to(r"fair_pool_init\(|fair_table_\w+\(|struct pool_spec"),
+    shared = {"USER": passed_to(r"fair_pool_init\(|audit_shares_init\(|fair_table_\w+\(|struct pool_spec"),
               "CREATOR": passed_to(r"struct charged_creation|limit_share_reached\(|shared_limits\[\]"),
               "PRIVATE": {row.id for row in rows if row.scope in PRIVATE_SCOPES},
               "OBJECT": {row.id for row in rows if row.scope in OBJECT_SCOPES}, "EXEMPT": EXEMPT}

@@ -294,8 +294,9 @@ static void serve_delete(struct controller_request *r)
         return;
     }
     if (topic->internal) {
-        (void)controller_reject(r, ERR_INVALID_ARGUMENT,
-                                "%s is internal: coordinators keep their state in it", name);
+        (void)controller_reject(r, ERR_INVALID_ARGUMENT, "%s is internal: %s", name,
+                                topic_holds_events(topic) ? "only its retention deletes its records"
+                                                          : "coordinators keep their state in it");
         controller_respond(r);
         return;
     }

@@ -129,8 +129,9 @@ static enum plan_result respond_to_existing(struct controller_request *r, const 
     return PLAN_RESPOND;
 }
 
-/* Each leader of the topic reads all of it, so its size is limited as well as its age. */
-static void limit_events(Flotilla__TopicRecord *topic)
+/* The size is limited as well as the age: each leader of __events reads all of it, and any client can cause
+ * the events of __audit. */
+static void limit_events(Flotilla__TopicRecord *topic, bool is_audit)
 {
 #define SETTING(key, text)                                                                                   \
     {                                                                                                        \
@@ -138,14 +139,16 @@ static void limit_events(Flotilla__TopicRecord *topic)
                                                                              .value = (char *)text           \
     }
     static const Flotilla__TopicConfigRecord settings[] = {
-        SETTING("retention.ms", "604800000"),
-        SETTING("retention.bytes", "16777216"),
-        SETTING("segment.bytes", "1048576"),
+        SETTING("retention.ms", "604800000"), SETTING("retention.bytes", "16777216"),
+        SETTING("segment.bytes", "1048576"),  SETTING("retention.bytes", "1073741824"),
+        SETTING("segment.bytes", "16777216"), SETTING("segment.ms", "86400000"),
     };
 #undef SETTING
-    static const Flotilla__TopicConfigRecord *const list[] = {&settings[0], &settings[1], &settings[2]};
-    topic->config = (Flotilla__TopicConfigRecord **)list;
-    topic->n_config = sizeof list / sizeof list[0];
+    static const Flotilla__TopicConfigRecord *const alerts[] = {&settings[0], &settings[1], &settings[2]};
+    static const Flotilla__TopicConfigRecord *const audit[] = {&settings[0], &settings[3], &settings[4],
+                                                               &settings[5]};
+    topic->config = (Flotilla__TopicConfigRecord **)(is_audit ? audit : alerts);
+    topic->n_config = is_audit ? sizeof audit / sizeof audit[0] : sizeof alerts / sizeof alerts[0];
 }
 
 /* Several nodes may request an internal topic concurrently, so an existing one is a success. */
@@ -166,8 +169,8 @@ static enum plan_result plan_create_internal(struct controller_request *r, struc
         (void)controller_reject(r, rc, "%s", error_text(rc));
         return PLAN_RESPOND;
     }
-    if (strcmp(request->name, EVENTS_TOPIC) == 0) {
-        limit_events(&plan->topic);
+    if (strcmp(request->name, TRANSACTIONS_TOPIC) != 0) {
+        limit_events(&plan->topic, strcmp(request->name, AUDIT_TOPIC) == 0);
     }
     plan_fill_reply(r, plan->topic_id, request->partitions, plan->partitions[0].replica_count);
     (void)snprintf(r->summary, sizeof r->summary, "change=create_topic topic=%s partitions=%" PRIu32,
@@ -181,7 +184,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     const struct cluster *c = r->cluster;
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
     if (request->internal &&
-        (strcmp(request->name, TRANSACTIONS_TOPIC) == 0 || strcmp(request->name, EVENTS_TOPIC) == 0)) {
+        (strcmp(request->name, TRANSACTIONS_TOPIC) == 0 || strcmp(request->name, EVENTS_TOPIC) == 0 ||
+         strcmp(request->name, AUDIT_TOPIC) == 0)) {
         return plan_create_internal(r, plan, command);
     }
     if (plan_check_create(r, request) != 0) {

@@ -579,12 +579,14 @@ size_t metadata_partition_count(const struct metadata *m)
 
 bool topic_name_is_internal(const char *name)
 {
-    return strcmp(name, OFFSETS_TOPIC) == 0 || strcmp(name, TRANSACTIONS_TOPIC) == 0;
+    return strcmp(name, OFFSETS_TOPIC) == 0 || strcmp(name, TRANSACTIONS_TOPIC) == 0 ||
+           strcmp(name, AUDIT_TOPIC) == 0;
 }
 
 bool topic_holds_events(const struct topic_meta *topic)
 {
-    return topic->internal && strcmp(topic->name, EVENTS_TOPIC) == 0;
+    return topic->internal &&
+           (strcmp(topic->name, EVENTS_TOPIC) == 0 || strcmp(topic->name, AUDIT_TOPIC) == 0);
 }
 
 bool metadata_lacks_events_topic(const struct metadata *m, const char *name)

@@ -37,6 +37,7 @@ enum {
 #define TRANSACTIONS_TOPIC   "__transaction_state"
 #define OFFSETS_TOPIC        "__consumer_offsets"
 #define EVENTS_TOPIC         "__events"
+#define AUDIT_TOPIC          "__audit"
 #define PRIVATE_TOPIC_PREFIX "__queue." /* The name of a private topic is this prefix and the queue's id. */
 
 /* The values are stored in the metadata log. */
@@ -254,8 +255,8 @@ const struct defaults *metadata_defaults(const struct metadata *m);
 int topic_name_check(const char *name); /* Returns 0 or ERR_INVALID_TOPIC. */
 /* Returns true for the names of the topics that only the cluster creates and writes. */
 bool topic_name_is_internal(const char *name);
-/* Returns true for the internal topic EVENTS_TOPIC. Unlike the others it has no state machine: it has a
- * retention, and ACLs let clients read it. */
+/* Returns true for the internal topics EVENTS_TOPIC and AUDIT_TOPIC. Unlike the others they have no state
+ * machine: they have a retention, and queues can read them. */
 bool topic_holds_events(const struct topic_meta *topic);
 /* Returns true if `name` is EVENTS_TOPIC, and its first use must create it. */
 bool metadata_lacks_events_topic(const struct metadata *m, const char *name);

@@ -364,7 +364,8 @@ int peers_check_founders(struct cluster *c, struct error *error)
     if (!peers_of(c)->lists_unknown_node)
         return 0;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
-                    (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
+                    (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL) -
+                    (metadata_topic(m, AUDIT_TOPIC) != NULL);
     return error_set(
         error, ERR_CLUSTER_MISMATCH,
         "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added with "

@@ -22,5 +22,7 @@ uint64_t posix_clock_ns(void); /* Reads CLOCK_MONOTONIC. */
 int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 struct env_inodes posix_inodes(struct env *env, const char *path);
 void posix_process_usage(struct env *env, struct env_process_usage *usage);
+int posix_send_datagrams(struct env *env, const char *path, const struct env_iovec *messages, size_t count,
+                         size_t *sent);
 
 #endif

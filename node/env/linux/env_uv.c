@@ -316,6 +316,7 @@ static const struct env_ops ops = {
     .connect = uv_stream_connect,
     .listen = uv_listener_listen,
     .attach = uv_stream_attach,
+    .send_datagrams = posix_send_datagrams,
     .run = run,
     .run_once = run_once,
     .stop = stop,

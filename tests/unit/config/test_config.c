@@ -540,6 +540,11 @@ static void test_partial_or_ineffective_security_settings_are_rejected(void **st
         {"--session-lifetime=1h", "session-lifetime has no effect"},
         {"--audit-log-file=a", "audit-log-file has no effect while"},
         {ADMIN "--audit-log=false|--audit-log-file=a", "because audit-log is false"},
+        {"--audit-log-destinations=topic", "audit-log-destinations has no effect while"},
+        {ADMIN "--audit-log-destinations=file,kafka", "one or more of file, syslog, topic"},
+        {ADMIN "--audit-log=false|--audit-log-destinations=syslog", "because audit-log is false"},
+        {ADMIN "--audit-log-destinations=syslog, topic|--audit-log-file=a", "add file to"},
+        {ADMIN "--audit-syslog-format=rfc5424", "add syslog to"},
     };
     struct load l;
     (void)state;

@@ -1,6 +1,7 @@
 /* Tests the authorizer's decisions, explanations, metrics and audit events, and the checks that depend on
  * more than a request's type. The tests in frontend/access cover the rights of each request type. */
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
 #include "node/service/admin/admin.h"
 #include "node/service/schemas/registry.h"
 #include "node/session/access.h"
@@ -19,7 +20,8 @@
 
 #include <cmocka.h>
 
-#define PEER "10.0.0.7:4000"
+#define PEER    "10.0.0.7:4000"
+#define DROPPED "flotilla_audit_events_dropped_total{destination=\"file\"}"
 
 enum { ARENA_BYTES = 1 << 20, AUDIT_BYTES = 4 << 20 };
 
@@ -189,17 +191,44 @@ static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state
     char name[32];
     (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, ACL_WILDCARD));
-    for (unsigned i = 0; i < 20000; i++) { /* This fills the buffer of the audit log. */
+    limit_override(node.cluster.nodes[0]->env, LIMIT_AUDIT_BUFFER_BYTES, 64 * 1024);
+    for (unsigned i = 0; i < 1000; i++) { /* This fills alice's share of the buffer. */
         snprintf(name, sizeof(name), "noise-%u", i);
         assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, name), 0);
     }
-    uint64_t dropped = metric("flotilla_audit_events_dropped_total");
+    uint64_t dropped = metric(DROPPED);
     assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);
-    assert_int_equal(metric("flotilla_audit_events_dropped_total"), dropped + 1);
+    assert_int_equal(metric(DROPPED), dropped + 1);
     sim_run_for(node.cluster.sim, NS_PER_S);
     for (unsigned i = 0; i < 2; i++)
         assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);
     assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"name\":\"orders\""), 1);
+}
+
+static void test_audit_has_one_use_for_the_requests_of_a_client_without_a_connection(void **state)
+{
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    for (unsigned i = 0; i < 10; i++) {
+        struct session request = access_node_session(&node, "alice", i % 2 == 0 ? PEER : "10.0.0.8:1");
+        request.is_per_request = true;
+        assert_int_equal(authorize(&request, ACL_READ, ACL_TOPIC, "orders"), 0);
+    }
+    assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"orders\""), 2);
+}
+
+static void test_audit_topic_needs_a_rule_that_names_it_and_only_for_reading(void **state)
+{
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_ALL, ACL_TOPIC, ACL_WILDCARD));
+    assert_false(authorize_permits(&alice, ACL_READ, ACL_TOPIC, AUDIT_TOPIC));
+    access_node_add_rule(
+        &node, (struct acl){ACL_TOPIC, ACL_LITERAL, AUDIT_TOPIC, "Role:auditor", "*", ACL_ALL, ACL_ALLOW});
+    session_set_roles(&alice, "auditor");
+    for (enum acl_operation operation = ACL_READ; operation < ACL_OPERATION_END; operation++)
+        assert_int_equal(authorize_permits(&alice, operation, ACL_TOPIC, AUDIT_TOPIC),
+                         operation == ACL_READ || operation == ACL_DESCRIBE ||
+                             operation == ACL_DESCRIBE_CONFIGS);
 }
 
 static void expect_success(struct registry_call *req, const struct registry_result *result)
@@ -456,6 +485,8 @@ int main(void)
         TEST(test_permissive_mode_records_a_denial_without_applying_it),
         TEST(test_audit_has_every_denial_and_the_first_allowed_use),
         TEST(test_audit_has_a_later_use_if_the_first_one_was_dropped),
+        TEST(test_audit_has_one_use_for_the_requests_of_a_client_without_a_connection),
+        TEST(test_audit_topic_needs_a_rule_that_names_it_and_only_for_reading),
         TEST(test_audit_has_a_schema_only_when_it_is_new),
         TEST(test_audit_has_the_outcome_of_changes),
         TEST(test_explanation_names_the_cause),

@@ -17,7 +17,8 @@ static bool starts_with(const char *text, const char *prefix)
 
 bool topic_name_is_taken(const char *name)
 {
-    return strcmp(name, EVENTS_TOPIC) == 0 || starts_with(name, PRIVATE_TOPIC_PREFIX);
+    return strcmp(name, EVENTS_TOPIC) == 0 || strcmp(name, AUDIT_TOPIC) == 0 ||
+           starts_with(name, PRIVATE_TOPIC_PREFIX);
 }
 
 static bool has_effect(const struct topic_config_key *key)

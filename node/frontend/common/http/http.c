@@ -250,6 +250,7 @@ void http_session_init(struct session *session, struct sessions *sessions, const
                        const struct http_response *response)
 {
     session_init(session, sessions, request->listener, request->peer);
+    session->is_per_request = true;
     session->has_hung_up = response->has_hung_up;
     session->transport = response;
 }
