@@ -52,6 +52,7 @@ static void configure_security(struct security_config *c, const struct sim_clust
         c->access_control = ACCESS_ENFORCE;
         c->session_lifetime_ms = options->session_lifetime_ms;
         c->audit_log_bytes = 64 * 1024;
+        c->audit_destinations |= (unsigned)options->has_audit_topic << AUDIT_TO_TOPIC;
         snprintf(c->super_users, sizeof(c->super_users), ACCOUNTS_SUPER_USER);
         snprintf(c->initial_users_file, sizeof(c->initial_users_file), ACCOUNTS_FILE);
     } else if (options->stores_access) {

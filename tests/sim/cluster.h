@@ -117,6 +117,7 @@ struct sim_cluster_options {
     bool has_default_throttle; /* If false, node 1 has the lowest limit. */
     bool stores_access;        /* If true, access-control is permissive. */
     bool is_secure; /* If true, access-control is enforced, with the users of security/accounts.h. */
+    bool has_audit_topic; /* Needs `is_secure`. */
     uint64_t session_lifetime_ms;
     /* If not 0, nodes may join and change their addresses, and a node that is down for this long loses its
      * replicas and its vote. */

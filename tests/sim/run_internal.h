@@ -19,6 +19,7 @@
 #include "tests/sim/membership/stop_checks.h"
 #include "tests/sim/run.h"
 #include "tests/sim/security/access_workload.h"
+#include "tests/sim/security/audit_trail.h"
 
 enum { RUN_CONVERGE_MS = 40000 };
 
@@ -47,6 +48,7 @@ struct run {
     struct relay_workload *relay;           /* NULL if the run has none. */
     struct survivors *survivors;            /* NULL unless the run is a disaster. */
     struct scattered *scattered;            /* NULL unless the run corrupts all nodes. */
+    struct audit_trail *audit_trail;        /* NULL if the audit log has no topic. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;
     struct nemesis nemesis;

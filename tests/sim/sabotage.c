@@ -84,6 +84,8 @@ struct sabotage_test {
  * other failure says nothing about that checker. */
 static const char *const expected_violations[SABOTAGES] = {
     [SABOTAGE_LIMIT_RETRIED] = "has not answered",
+    [SABOTAGE_AUDIT_NOT_RETRIED] = "__audit is incomplete",
+    [SABOTAGE_AUDIT_REPEATED] = "__audit repeats",
     [SABOTAGE_LOSS_EXCEEDED] = "whose loss nobody has accepted",
     [SABOTAGE_LOSS_FORGOTTEN] = "no open loss is recorded",
     [SABOTAGE_DELETED_RANGE_KEPT] = "keeps deleted records",
@@ -165,7 +167,8 @@ static enum run_kafka kafka_for(enum sabotage sabotage)
 /* Returns RUN_SECURITY_ON for the bugs that only show if access control is enforced. */
 static enum run_security security_for(enum sabotage sabotage)
 {
-    return sabotage >= SABOTAGE_LOGIN_BEFORE_READY && sabotage <= SABOTAGE_QUOTA_IGNORED
+    return (sabotage >= SABOTAGE_LOGIN_BEFORE_READY && sabotage <= SABOTAGE_QUOTA_IGNORED) ||
+                   sabotage == SABOTAGE_AUDIT_NOT_RETRIED || sabotage == SABOTAGE_AUDIT_REPEATED
                ? RUN_SECURITY_ON
                : RUN_SECURITY_OF_SEED;
 }
@@ -275,6 +278,8 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_TIME_SET_ALONE, F(CLOCK) | F(KILL), 0, NO_SCENARIO, 0},
         {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_EVENTS_UNREAD, F(KILL), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_AUDIT_NOT_RETRIED, cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_AUDIT_REPEATED, cuts, 0, NO_SCENARIO, 0},
         {SABOTAGE_ACCESS_READY_EARLY, F(KILL), 0, NO_SCENARIO, 0},
         {SABOTAGE_ACCESS_CHANGE_REPEATED, F(KILL) | cuts, 0, NO_SCENARIO, 0},
         {SABOTAGE_LOGIN_BEFORE_READY, F(KILL) | F(WIPE), 0, NO_SCENARIO, 0},

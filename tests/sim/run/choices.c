@@ -354,6 +354,17 @@ enum mistake run_mistake(const struct run *r)
     return one_run_in(o, 2, FIRST_OTHER_CHOICE + 31) ? MISTAKE_FULL_DISK : MISTAKE_MISSING_DIRECTORY;
 }
 
+/* Returns true if the audit log goes to __audit. It does in half of the secure runs that keep their data. */
+bool run_has_audit_topic(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    if (!is_mixed(o))
+        return o->sabotage == SABOTAGE_AUDIT_NOT_RETRIED || o->sabotage == SABOTAGE_AUDIT_REPEATED;
+    return run_is_secure(o) && o->seed / 3 % 2 == 0 && !o->judges_pauses && !o->has_tiny_limits &&
+           !run_is_short(o) && !run_is_disaster(o) && !run_has_disk_copy(o) &&
+           r->scenario != SCENARIO_LOST_MAJORITY;
+}
+
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
 bool run_is_secure(const struct run_options *o)
 {

@@ -116,6 +116,7 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
                                           .has_default_throttle = r->options->judges_pauses,
                                           .stores_access = r->changes_access,
                                           .is_secure = run_is_secure(r->options),
+                                          .has_audit_topic = run_has_audit_topic(r),
                                           .session_lifetime_ms = lifetime_ms,
                                           .replace_delay_ms = replace_delay_ms};
     options.leader_return_delay_ms = r->options->seed % 13 < 4 ? 3000 : 0;
@@ -135,6 +136,8 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
     r->history.ranks.cluster = &r->cluster;
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
     r->events = (struct alert_events){.cluster = &r->cluster, .history = &r->history};
+    if (options.has_audit_topic)
+        r->audit_trail = audit_trail_create(&r->cluster, &r->history);
     workload_init(&r->workload, r->sim, &r->history,
                   run_has_membership(r->options) ? r->plan.machines : count, options.is_secure);
     if (run_is_disaster(r->options) && r->workload.nodes < SITE_NODES_MAX)

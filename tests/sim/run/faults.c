@@ -109,6 +109,7 @@ bool run_inject_faults(struct run *r, uint64_t duration_ms)
         removal_workload_inject(r->removals, &r->nemesis);
         txn_workload_interrupt_coordinator(r->transactions, &r->nemesis);
         scattered_inject(r->scattered);
+        audit_trail_inject(r->audit_trail);
         nemesis_step(&r->nemesis);
         cluster_operator_step(r->cluster_operator);
         grow_metadata_log(r);

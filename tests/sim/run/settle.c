@@ -251,6 +251,16 @@ static void audit(struct run *r)
     scattered_audit_alerts(r->scattered);
 }
 
+static void await_audit_trail(struct run *r)
+{
+    char why[128];
+    const uint64_t end_ms = run_now_ms(r) + RUN_CONVERGE_MS;
+    while (!audit_trail_is_complete(r->audit_trail, why, sizeof(why)) && run_step(r))
+        if (run_now_ms(r) >= end_ms)
+            history_fail(&r->history, "after %d s, " AUDIT_TOPIC " is incomplete: %s", RUN_CONVERGE_MS / 1000,
+                         why);
+}
+
 void run_audit_events(struct run *r)
 {
     if (!run_has_events(r))
@@ -269,5 +279,6 @@ void run_audit_events(struct run *r)
 
 void run_settle(struct run *r)
 {
-    run_phases(r, (void (*const[])(struct run *)){heal, await_answers, converge, audit, NULL});
+    run_phases(
+        r, (void (*const[])(struct run *)){heal, await_answers, converge, audit, await_audit_trail, NULL});
 }
