@@ -222,8 +222,10 @@ void bucket_set_guard(struct bucket *b, bucket_guard guard, void *data)
 
 const char *bucket_protection(const struct bucket *b, const char *name)
 {
-    bool is_probe = strncmp(name, PROBE_FOLDER, strlen(PROBE_FOLDER)) == 0;
-    return b->guard != NULL && !is_probe ? b->guard(b->guard_data, name) : NULL;
+    if (strncmp(name, PROBE_FOLDER, strlen(PROBE_FOLDER)) == 0)
+        return NULL;
+    return b->guard != NULL ? b->guard(b->guard_data, name)
+                            : "only the backup of the archive's owner may do that";
 }
 
 static void call_store(struct bucket_operation *op)

@@ -54,7 +54,8 @@ void bucket_close(struct bucket *b);
 struct env *bucket_env(const struct bucket *b);
 
 /* Sets the function that decides whether an object may be deleted or replaced now. It returns NULL, or a
- * static text that explains why not. Without a guard, everything is allowed. */
+ * static text that explains why not. Without a guard, only the objects of a probe may be. The backup sets the
+ * only guard of a node (archive/backup/ownership.c), which tests/style/test_entry_points.py checks. */
 typedef const char *(*bucket_guard)(void *data, const char *name);
 void bucket_set_guard(struct bucket *b, bucket_guard guard, void *data);
 /* Returns the guard's result. Each attempt of a deletion checks it, and fails with ERR_UNREACHABLE. A caller
@@ -92,7 +93,7 @@ void bucket_get(struct bucket *b, struct bucket_req *req, const char *name, uint
  * do not fit BUCKET_NAME_SIZE are omitted. */
 void bucket_list(struct bucket *b, struct bucket_req *req, const char *folder, const char *after,
                  bucket_cb cb);
-/* Succeeds also if the object does not exist. */
+/* Needs the consent of the guard. Succeeds also if the object does not exist. */
 void bucket_delete(struct bucket *b, struct bucket_req *req, const char *name, bucket_cb cb);
 /* Checks with objects in the folder "probe/" that bucket_create can be relied on. After one success, it
  * completes without a request. */

@@ -105,9 +105,11 @@ static void on_restored(struct bucket_req *req, int status)
         end_spare(req, status);
 }
 
+/* A claim can last for weeks, so the spare waits for a later check instead of failing this one. */
 static void retire_spare(struct spare_keeper *k)
 {
-    for (size_t i = 0; k->may_delete && i < k->earlier.count; i++) {
+    const bool may_delete = k->may_delete && bucket_protection(k->bucket, k->spare) == NULL;
+    for (size_t i = 0; may_delete && i < k->earlier.count; i++) {
         if (strcmp(k->earlier.items[i], k->spare) == 0) {
             bucket_delete(k->bucket, &k->request, k->spare, end_spare);
             return;

@@ -54,11 +54,19 @@ const char *coordinator_protection(const struct backup_coordinator *c)
                       c->is_claimed || env_now_ms(c->env) < c->protected_until_ms);
 }
 
+/* Deleting a claim permits all other deletions, so only coordinator_release_claim may do it. */
+static const char *claim_protection(const struct backup *b)
+{
+    if (b->coordinator == NULL || !sm_is(&b->coordinator->machine, ROUND_CHANGING_CLAIM))
+        return "only `flotilla backup release` deletes a claim";
+    return protection(b, b->coordinator->anchor_cut != 0, false);
+}
+
 const char *backup_guard_object(void *backup, const char *name)
 {
     const struct backup *b = backup;
     if (strcmp(name, ARCHIVE_CLAIM) == 0 || strcmp(name, ARCHIVE_FORMER_CLAIM) == 0)
-        return NULL;
+        return claim_protection(b);
     return b->coordinator != NULL ? coordinator_protection(b->coordinator)
                                   : protection(b, b->status->anchor_cut != 0, b->status->is_claimed);
 }

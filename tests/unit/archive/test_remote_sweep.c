@@ -158,8 +158,15 @@ static void cut(uint64_t number, uint64_t leader_term)
     free(group.remote.data);
 }
 
+static const char *allow(void *data, const char *name)
+{
+    (void)data, (void)name;
+    return NULL;
+}
+
 static struct remote_sweep *start(uint64_t boundary)
 {
+    bucket_set_guard(m.bucket, allow, NULL);
     return remote_sweep_start(
         &(struct remote_sweep_options){m.env, m.logger, m.bucket, boundary, &m.catalog, on_done, NULL});
 }

@@ -26,9 +26,16 @@ struct request {
 };
 static struct request r;
 
+static const char *protection; /* The result of the guard. */
+
+static const char *guard(void *data, const char *name)
+{
+    (void)data, (void)name;
+    return protection;
+}
+
 static void open_bucket(void)
 {
-
     const struct bucket_options options = {.env = sim_host_env(host), .url = config.url, .config = &config};
     assert_int_equal(bucket_open(&options, &bucket, NULL), 0);
 }
@@ -149,6 +156,21 @@ static void test_objects_of_any_size_are_read_whole_and_in_ranges(void **state)
     assert_int_equal(get("data/1", 0, BUCKET_OBJECT_MAX_BYTES + 1, 0), ERR_CORRUPT);
 }
 
+static void test_deletion_fails_without_the_consent_of_a_guard(void **state)
+{
+    (void)state;
+    assert_int_equal(put("cuts/1", 1), 0);
+    protection = "it is claimed";
+    for (unsigned i = 0; i < 2; i++) {
+        bucket_delete(bucket, prepare(&r), "cuts/1", on_done);
+        assert_int_equal(await(&r), ERR_UNREACHABLE);
+        bucket_set_guard(bucket, guard, NULL);
+    }
+    protection = NULL;
+    assert_int_equal(list("cuts/", ""), 0);
+    assert_int_equal(r.count, 1);
+}
+
 static void test_listing_continues_after_a_name_and_omits_deleted_objects(void **state)
 {
     (void)state;
@@ -160,6 +182,7 @@ static void test_listing_continues_after_a_name_and_omits_deleted_objects(void *
         snprintf(name, sizeof name, "cuts/%03u", i);
         assert_int_equal(put(name, 1), 0);
     }
+    bucket_set_guard(bucket, guard, NULL);
     for (unsigned i = 0; i < 2; i++) {
         bucket_delete(bucket, prepare(&r), "cuts/010", on_done);
         assert_int_equal(await(&r), 0);
@@ -364,6 +387,7 @@ int main(void)
     seed = unit_seed();
     const struct CMUnitTest tests[] = {
         ON_BOTH(test_objects_of_any_size_are_read_whole_and_in_ranges),
+        ON_BOTH(test_deletion_fails_without_the_consent_of_a_guard),
         ON_BOTH(test_listing_continues_after_a_name_and_omits_deleted_objects),
         ON_BOTH(test_exactly_one_writer_creates_an_object_despite_faults),
         ON_BOTH(test_probe_passes_once_and_leaves_nothing),

@@ -1,5 +1,6 @@
 /* The cache's budget, prefetching, writes, and failures of the bucket. All times are simulated. */
 #include "node/env/env_ops.h"
+#include "node/remote/spare.h"
 #include "tests/unit/remote/helper_store.h"
 #include "tests/unit/seed.h"
 
@@ -353,6 +354,24 @@ static void test_write_can_be_canceled_at_any_time(void **state)
 
 #define TEST(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
+/* The bucket has no guard, and so permits no deletion. */
+static void test_spare_that_may_not_be_deleted_is_checked_only_every_five_minutes(void **state)
+{
+    const struct remote_object object = {1, 1, 1};
+    char name[BUCKET_NAME_SIZE];
+    (void)state;
+    put_directly(f.bucket, remote_object_name(GROUP, object, name), slice_copy("x", 1));
+    spare_name(f.env, GROUP, object, name);
+    put_directly(f.bucket, name, slice_copy("x", 1));
+    const uint64_t lists = sim_bucket_counts(f.server).lists;
+    struct spare_keeper *keeper = spare_keeper_create(f.env, f.logger, f.bucket);
+    for (unsigned seconds = 0; seconds < 9 * 60; seconds++, sim_run_for(f.sim, NS_PER_S))
+        spare_keeper_poll(keeper, false);
+    spare_keeper_destroy(keeper);
+    assert_int_equal(sim_bucket_counts(f.server).lists - lists, 2);
+    assert_non_null(sim_bucket_find(f.server, name));
+}
+
 int main(void)
 {
     fixture_seed = unit_seed();
@@ -376,6 +395,7 @@ int main(void)
         TEST(test_write_needs_the_anchor),
         TEST(test_write_that_the_bucket_corrupts_fails),
         TEST(test_write_can_be_canceled_at_any_time),
+        TEST(test_spare_that_may_not_be_deleted_is_checked_only_every_five_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

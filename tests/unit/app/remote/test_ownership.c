@@ -201,6 +201,19 @@ static void test_takeover_deletes_nothing_until_release(void **state)
     WAIT_UNTIL(remote_objects() == 0);
 }
 
+static void test_no_node_can_delete_the_claim_or_a_cut_before_the_release(void **state)
+{
+    char cut[BUCKET_NAME_SIZE];
+    const char *const names[] = {ARCHIVE_CLAIM, ARCHIVE_FORMER_CLAIM, archive_cut_name(1, cut), "spare/x"};
+    (void)state;
+    run_outdated_copy();
+    take_over();
+    assert_is_owner();
+    for (unsigned node = 0; node < cluster.count; node++)
+        for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+            assert_non_null(bucket_protection(cluster.nodes[node]->service.bucket, names[i]));
+}
+
 static void test_outdated_copy_reuses_no_offset_of_original(void **state)
 {
     (void)state;
@@ -493,6 +506,7 @@ int main(void)
         TEST(test_copy_that_writes_first_keeps_records_of_original),
         TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
         TEST(test_takeover_deletes_nothing_until_release),
+        TEST(test_no_node_can_delete_the_claim_or_a_cut_before_the_release),
         TEST(test_outdated_copy_reuses_no_offset_of_original),
         TEST(test_outdated_copy_skips_and_never_serves),
         TEST(test_outdated_copy_stops_once_its_bucket_returns),
