@@ -3,6 +3,7 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
+#include "node/base/retry.h"
 #include "node/env/limit_usage.h"
 #include "node/service/access/imported_users.h"
 #include "proto/util/memory.h"
@@ -139,14 +140,13 @@ static void on_response(void *data, unsigned status, json_t *body)
 {
     struct apply_task *task = data;
     int error = status >= 400 ? problem_error(body) : 0;
-    enum error_class class = error_class_of(error);
-    bool is_transient =
-        class == ERROR_RETRIABLE || (class == ERROR_OUTCOME_UNKNOWN && operation_may_repeat(task->operation));
+    const bool is_uncertain = error_class_of(error) == ERROR_OUTCOME_UNKNOWN;
+    const bool may_repeat = retry_can_help(error) && (!is_uncertain || operation_may_repeat(task->operation));
 
     task->may_quote_secret = task->call->may_quote_secret;
     task->call = NULL;
-    if (error != 0 && is_transient && apply_task_repeat(task, task->job->timeout_ms))
-        task->is_retry |= class == ERROR_OUTCOME_UNKNOWN;
+    if (may_repeat && apply_task_repeat(task, task->job->timeout_ms))
+        task->is_retry |= is_uncertain;
     else
         task->cb(task, task->is_retry && error == task->operation->error_if_done ? 0 : error, body);
 }

@@ -271,7 +271,7 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     json_object_set_new(item, "estimated", json_boolean(s->is_estimate));
     if (json_object_get(item, "stream") != NULL) {
         row_set_integer(item, "ready", (int64_t)s->ready);
-        row_set_integer(item, "published", s->position.end_offset);
+        row_set_integer(item, "published", (int64_t)s->published);
         return;
     }
     row_set_integer(item, "consumers", s->consumers);

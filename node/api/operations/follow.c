@@ -6,6 +6,7 @@
  * of each partition: TOPIC_TAG,PARTITION:OFFSET,PARTITION:OFFSET... */
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/records.h"
+#include "node/base/retry.h"
 #include "node/env/sabotage.h"
 #include "node/service/data/search.h"
 #include "proto/util/memory.h"
@@ -77,7 +78,7 @@ static void on_fetched(struct api_call *call, json_t *records)
         /* An offset after the end is no error, because this node may have lost the leadership without knowing
          * it. */
         bool is_outside = p->status == ERR_OFFSET_OUT_OF_RANGE;
-        if (p->status != 0 && !is_outside && error_class_of(p->status) != ERROR_RETRIABLE) {
+        if (p->status != 0 && !is_outside && !retry_can_help(p->status)) {
             api_fail(call, p->status, records_explain(p->status));
             return;
         }

@@ -2,6 +2,7 @@
  * forwarded otherwise. It is retried when the controller changes. */
 #include "node/cluster/common/forward.h"
 #include "node/base/assert.h"
+#include "node/base/retry.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -94,12 +95,6 @@ static void wait_ns(struct forwarded_request *r, uint64_t pause_ns)
     env_timer_start(cluster_env(r->cluster), &r->timer, pause_ns < left ? pause_ns : left, on_timer);
 }
 
-static bool is_retriable(int error)
-{
-    enum error_class class = error_class_of(error);
-    return error == ERR_CANCELED || class == ERROR_RETRIABLE || class == ERROR_OUTCOME_UNKNOWN;
-}
-
 /* Returns true if the controller may have executed the request despite this error. */
 static bool is_outcome_unknown(int error)
 {
@@ -111,7 +106,7 @@ static void on_attempt_failed(struct forwarded_request *r, int error)
 {
     r->last_error = error;
     r->uncertain = r->uncertain || is_outcome_unknown(error);
-    if (!is_retriable(error)) {
+    if (!retry_can_help(error)) {
         complete(r, error, NULL);
         return;
     }

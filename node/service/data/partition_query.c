@@ -3,6 +3,7 @@
 #include "node/service/data/partition_query.h"
 #include "node/base/assert.h"
 
+#include "node/base/retry.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/partition/skips.h"
@@ -159,10 +160,9 @@ static void on_retry(struct env_timer *timer);
 static void retry_or_fail(struct pending_query *p, int status)
 {
     const struct service *s = p->session->service;
-    enum error_class class = error_class_of(status);
     p->retry_ms = backoff_next(1, RETRY_MAX_MS, p->retry_ms);
     /* The leader has waited for the bucket already, and an outage must not occupy all places for queries. */
-    if ((class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN) || status == ERR_REMOTE_UNAVAILABLE)
+    if (!retry_can_help(status) || status == ERR_REMOTE_UNAVAILABLE)
         finish(p, status);
     else if (s->draining)
         finish(p, ERR_SHUTTING_DOWN);

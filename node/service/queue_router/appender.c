@@ -536,7 +536,7 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         handle_declined(a, b, result);
     } else if (failure == 0 || status == ERR_UNKNOWN_QUEUE) {
         log_client_retry(&a->client); /* After a deletion, appenders_check_logs ends the retries. */
-    } else if (log_error_is_temporary(status)) {
+    } else if (retry_can_help(status)) {
         block_or_fail_all(a, result);
     } else {
         finish_batch(b, failure, log_result_text(result));

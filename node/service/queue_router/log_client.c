@@ -31,24 +31,12 @@ static struct known_log *find_log(struct queue_router *r, uint64_t log_id)
 
 /* ---- the rule for retries ---- */
 
-static bool is_full_table(int status)
-{
-    return status == ERR_LIMIT_REACHED || status == ERR_QUEUE_STATE_FULL;
-}
-
-bool log_error_is_temporary(int status)
-{
-    enum error_class class = error_class_of(status);
-    return (class == ERROR_RETRIABLE || class == ERROR_OUTCOME_UNKNOWN) && !is_full_table(status) &&
-           status != ERR_QUEUE_FULL;
-}
-
 /* Returns true if a leader has declined the attempt for now, as opposed to an error that an election ends. */
 static bool is_temporary_rejection(int status)
 {
-    return log_error_is_temporary(status) && error_class_of(status) == ERROR_RETRIABLE &&
-           status != ERR_NOT_LEADER && status != ERR_LEADER_NOT_AVAILABLE && status != ERR_NOT_REPLICA &&
-           status != ERR_SHUTTING_DOWN && status != ERR_REPLICA_FAILED;
+    return retry_can_help(status) && error_class_of(status) == ERROR_RETRIABLE && status != ERR_NOT_LEADER &&
+           status != ERR_LEADER_NOT_AVAILABLE && status != ERR_NOT_REPLICA && status != ERR_SHUTTING_DOWN &&
+           status != ERR_REPLICA_FAILED;
 }
 
 static void note_result(struct log_request *req, const Flotilla__QueueResult *result)
@@ -69,11 +57,11 @@ static void note_result(struct log_request *req, const Flotilla__QueueResult *re
 
 int log_client_failure(const struct log_client *c, const struct log_request *req, int status)
 {
-    if (is_full_table(status))
+    if (retry_meets_full_table(status))
         return env_sabotaged(c->router->env, SABOTAGE_LIMIT_RETRIED) ? 0 : ERR_LIMIT_REACHED;
     if (status == ERR_READ_ONLY || status == ERR_NO_SPACE)
         return ERR_READ_ONLY;
-    if (!log_error_is_temporary(status))
+    if (!retry_can_help(status))
         return status;
     if (c->last_rejection_ns < c->first_rejection_ns + LOG_STALL_MS * NS_PER_MS)
         return 0;
@@ -83,7 +71,7 @@ int log_client_failure(const struct log_client *c, const struct log_request *req
 bool log_creation_is_rejected(int status)
 {
     return status == ERR_INVALID_PARTITIONS || status == ERR_INVALID_REPLICATION || status == ERR_TOO_LARGE ||
-           status == ERR_STORAGE_QUOTA_EXCEEDED || is_full_table(status);
+           status == ERR_STORAGE_QUOTA_EXCEEDED || retry_meets_full_table(status);
 }
 
 /* ---- requests ---- */

@@ -7,6 +7,7 @@
 #ifndef SERVICE_QUEUE_ROUTER_LOG_CLIENT_H
 #define SERVICE_QUEUE_ROUTER_LOG_CLIENT_H
 
+#include "node/base/retry.h"
 #include "node/queue/engine.h"
 #include "node/service/queue_router/router.h"
 
@@ -53,7 +54,7 @@ struct log_request {
     bool may_have_effect;
 
     struct log_client *client; /* This field and the following ones are private. */
-    uint64_t id; /* 0 unless the request is pending. */
+    uint64_t id;               /* 0 unless the request is pending. */
     log_request_cb cb;
     struct list node;
     UT_hash_handle hh;
@@ -89,11 +90,8 @@ static inline bool log_request_is_pending(const struct log_request *req)
 
 /* ---- the rule for retries (decision 189) ---- */
 
-/* Returns true if a request that failed with this error may succeed in a later connection. That is false for
- * a limit that does not pass by itself. It suffices only for a request that has a deadline. */
-bool log_error_is_temporary(int status);
-/* Judges the error that the client has just received. Returns 0 if `req` is to be repeated. Otherwise it
- * returns the error to report, which log_result_text explains:
+/* Judges the error that the client has just received. A request with a deadline needs only retry_can_help.
+ * Returns 0 if `req` is to be repeated, and otherwise the error to report, which log_result_text explains:
  *   ERR_LIMIT_REACHED  for a full table
  *   ERR_READ_ONLY      for a full disk
  *   ERR_TIMED_OUT      if the leader is stalled, and an earlier attempt may have taken effect

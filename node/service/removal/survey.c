@@ -183,7 +183,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     if (status == 0) {
         log_client_close(&p->client);
         ask_next(p);
-    } else if (log_error_is_temporary(status)) {
+    } else if (retry_can_help(status)) {
         log_client_retry(&p->client);
     } else {
         end_round(s, status == ERR_UNKNOWN_QUEUE ? ERR_CONFLICT : status, p->target,

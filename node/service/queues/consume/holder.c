@@ -97,7 +97,7 @@ static bool check_result(struct receiver_holder *h, const Flotilla__QueueResult 
     h->owner->changed(h->owner);
     if (result->error == 0)
         return true;
-    if (log_error_is_temporary(result->error))
+    if (retry_can_help(result->error))
         log_client_retry(&h->client);
     else
         fail(h, result->error, log_result_text(result));

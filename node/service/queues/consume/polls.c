@@ -45,20 +45,20 @@ struct lease_poll {
     struct lease_client *client;
     struct lease_receive *req;
     struct session session;
-    struct list node;  /* In the client's polls. */
+    struct list node; /* In the client's polls. */
     struct waits *waits;
     struct env_task advance;
     struct env_timer timer;
     struct fair_hold slot, memory, read_ahead;
-    uint64_t start_ns;          /* The end of the quota's delay. */
-    uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
+    uint64_t start_ns;           /* The end of the quota's delay. */
+    uint64_t quota_deadline_ns;  /* The poll fails if the quota delays it beyond this. */
     uint64_t requested_until_ns; /* The end of `wait_ms`. */
     uint64_t wait_until_ns;      /* That, or later while a partition is unavailable. */
     uint64_t gather_until_ns;
     uint64_t lease_ms;
     size_t max_bytes;
-    bool is_alone; /* The poll's message is at its last attempt. */
-    int status;    /* Not 0 once the poll must fail. */
+    bool is_alone;        /* The poll's message is at its last attempt. */
+    int status;           /* Not 0 once the poll must fail. */
     const char *overload; /* The limit or quota that has rejected its last step, or NULL. */
 
     struct lease_partition *taking_from; /* NULL unless a take is pending. */
@@ -383,7 +383,7 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
     poll->overload = result->error == ERR_OVERLOADED && result->message[0] != '\0'
                          ? limit_message(env_of(poll), LIMIT_QUEUE_RECEIVES)
                          : NULL;
-    if (result->error != 0 && log_error_is_temporary(result->error)) {
+    if (retry_can_help(result->error)) {
         log_client_retry(&p->log);
         return;
     }

@@ -102,7 +102,7 @@ static void on_settled(struct log_request *request, const Flotilla__QueueResult 
     (void)payload;
     struct settle_batch *b = container_of(request, struct settle_batch, request);
     struct queue_router *r = b->partition->client->router;
-    if (result->error != 0 && log_error_is_temporary(result->error)) {
+    if (retry_can_help(result->error)) {
         log_client_retry(&b->partition->log);
         return;
     }
@@ -161,7 +161,7 @@ static void on_reported(struct log_request *request, const Flotilla__QueueResult
                         const struct slice *payload)
 {
     (void)payload;
-    if (result->error != 0 && log_error_is_temporary(result->error))
+    if (retry_can_help(result->error))
         log_client_retry(&container_of(request, struct lease_partition, final_report)->log);
 }
 

@@ -3,6 +3,7 @@
  * at any leader, and a page can be dropped at any time. */
 #include "node/cluster/role/role_outlook.h"
 #include "node/rpc/access_order.h"
+#include "node/service/queue_router/log_client.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/stream_reader_internal.h"
 
@@ -71,11 +72,17 @@ static void stop(struct stream_reader *r)
 
 /* ---- reading ---- */
 
-/* Most errors end with the next election, or when this node learns that the stream is deleted. */
+/* Another error than those of retry_can_help can come from a leader whose metadata differs from this node's,
+ * so it ends the reader only if it lasts. */
 static void note_error(struct stream_reader *r, int status)
 {
+    const uint64_t now_ms = env_now_ms(r->router->env);
+    if (retry_can_help(status))
+        r->give_up_ms = 0;
+    else if (r->give_up_ms == 0)
+        r->give_up_ms = now_ms + LOG_STALL_MS;
     if (status == ERR_SHUTTING_DOWN || status == ERR_OFFSET_OUT_OF_RANGE || status == ERR_UNSUPPORTED ||
-        status == ERR_CORRUPT)
+        status == ERR_CORRUPT || (r->give_up_ms != 0 && now_ms >= r->give_up_ms))
         r->status = status;
     else
         delay(r, RETRY_MS);
@@ -96,6 +103,7 @@ static void on_located(struct partition_query *query, int status)
         note_error(r, status);
         return;
     }
+    r->give_up_ms = 0;
     if (r->state == READER_OPEN) {
         r->drain_end = query->next_offset;
         wake(r);
@@ -126,6 +134,7 @@ static void on_page(struct page_wait *wait, int status, struct stream_page *page
         note_error(r, status);
         return;
     }
+    r->give_up_ms = 0;
     /* A leader that is stopping does not wait, and must not be asked in a tight loop. */
     if (r->is_at_end && page->next_offset == r->offset && env_now_ms(r->router->env) < r->asked_ms + RETRY_MS)
         delay(r, RETRY_MS);

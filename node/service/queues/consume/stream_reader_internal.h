@@ -14,7 +14,7 @@ struct stream_reader {
     struct queue_router *router;
     struct list node, in_source;
     uint64_t source_id; /* The id of its stream, or of the first Raft group of its topic. */
-    uint64_t id; /* From the same sequence as those of holders. */
+    uint64_t id;        /* From the same sequence as those of holders. */
     const struct session *session;
     struct session topic_session;         /* Reads the topic, on which the client needs no right. */
     struct stream_reader_options options; /* It owns `name` and `topic`. */
@@ -24,7 +24,8 @@ struct stream_reader {
     size_t unsettled_max; /* The prefetch, or less while the user lacks the memory. */
 
     enum { READER_LOCATING, READER_LOCATED, READER_OPEN, READER_ENDED } state;
-    int status; /* If not 0, the next run ends the reader. */
+    int status;          /* If not 0, the next run ends the reader. */
+    uint64_t give_up_ms; /* 0 unless the last read has failed with an error that does not pass by itself. */
     bool is_running, is_closed;
     uint32_t unsettled; /* Counted only without `has_credit`. */
     int64_t offset;     /* The first one that it has not passed. */

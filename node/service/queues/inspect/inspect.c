@@ -415,7 +415,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     struct part *part = container_of(request, struct part, request);
     struct inspect_op *op = part->op;
     part->awaits_bucket = result->error == ERR_REMOTE_UNAVAILABLE;
-    if (log_error_is_temporary(result->error)) {
+    if (retry_can_help(result->error)) {
         log_client_retry(&part->client);
         return;
     }
@@ -672,6 +672,7 @@ static void on_stream_measured(struct partition_query *query, int status)
     const struct topic_meta *topic = metadata_topic_by_id(router_metadata(op->router), q->topic_id);
     op->req->leader_id = query->leader_id;
     op->req->stats = (struct queue_stats){.ready = (uint64_t)query->summary.records,
+                                          .published = (uint64_t)partition_query_count(query, 0, end),
                                           .is_estimate = topic_config_compacts(&topic->config),
                                           .position = {start, end, end}};
     op->partitions = memory_dup(&op->req->stats, sizeof op->req->stats);

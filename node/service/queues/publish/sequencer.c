@@ -297,7 +297,7 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
     int status = result->error;
     int failure = log_client_failure(&s->client, req, status);
     /* After a retriable error, the client would reconnect and repeat its messages without end. */
-    if (s->is_open && failure == status && failure != ERR_READ_ONLY && log_error_is_temporary(status))
+    if (s->is_open && failure == status && failure != ERR_READ_ONLY && retry_can_help(status))
         failure = ERR_LIMIT_REACHED;
     if (status == 0)
         confirm_sent(s, result->base_offset);

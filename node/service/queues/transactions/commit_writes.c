@@ -26,7 +26,7 @@ static void on_prepared(struct log_request *req, const Flotilla__QueueResult *re
 {
     (void)payload;
     struct acknowledgements *a = container_of(req, struct acknowledgements, request);
-    if (result->error != 0 && log_error_is_temporary(result->error)) {
+    if (retry_can_help(result->error)) {
         log_client_retry(&a->client);
         return;
     }

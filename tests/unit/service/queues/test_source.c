@@ -1,5 +1,6 @@
 /* Tests that every kind of source keeps the contract of source.h, on three simulated nodes. */
 #include "node/frontend/common/destinations/browser.h"
+#include "node/service/queue_router/log_client.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
@@ -161,12 +162,39 @@ static void test_drain_that_is_stopped_or_closed_does_not_call_back(void **state
     ((struct CMUnitTest){#name " " #kind, name, open_##kind, router_fixture_tear_down, NULL})
 #define TEST_ALL(name) TEST(name, receiver), TEST(name, stream_reader), TEST(name, browser)
 
+static void on_failed(void *data, int status, const char *message)
+{
+    (void)message;
+    *(int *)data = status;
+}
+
+static void test_stream_reader_ends_after_an_error_that_does_not_pass(void **state)
+{
+    int status = 0;
+    const struct session *session = fill_queue(state, "stream=true");
+    const struct stream_reader_options options = {.queue_id = f.queue_id,
+                                                  .partition = 7,
+                                                  .name = "",
+                                                  .data = &status,
+                                                  .opened = on_opened,
+                                                  .deliver = on_record,
+                                                  .ended = on_failed};
+    source = stream_reader_open(session, &options);
+    router_fixture_run(&f, LOG_STALL_MS - 1000);
+    assert_int_equal(status, 0);
+    router_fixture_run(&f, 2000);
+    assert_int_equal(status, ERR_UNKNOWN_PARTITION);
+    source_close(source, NULL, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST_ALL(test_credit_is_replaced_and_survives_a_pause),
         TEST_ALL(test_drain_ends_with_the_credit_or_the_messages),
         TEST_ALL(test_drain_that_is_stopped_or_closed_does_not_call_back),
+        cmocka_unit_test_teardown(test_stream_reader_ends_after_an_error_that_does_not_pass,
+                                  router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
