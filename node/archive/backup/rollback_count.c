@@ -15,9 +15,6 @@ enum {
     SEARCHED_CUTS_MAX = 1024 * STEP_CUTS,
 };
 
-/* A log that has grown by more has probably skipped offsets. */
-#define PLAUSIBLE_RECORDS (INT64_C(1) << 32)
-
 static const Flotilla__KnownLoss *find_uncounted(const struct backup_coordinator *c)
 {
     size_t count;

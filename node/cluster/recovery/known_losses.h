@@ -4,6 +4,10 @@
 
 #include "node/cluster/metadata/recovery/loss_of_log.h"
 
+/* No replica knows the skips among lost offsets. A range of this size probably has one, so its size says
+ * nothing about the number of records. */
+#define PLAUSIBLE_RECORDS (INT64_C(1) << 32)
+
 struct cluster;
 
 /* Returns true for a LOSS_ROLLBACK of one partition, whose archived copy ends at `end_offset`. */

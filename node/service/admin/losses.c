@@ -151,6 +151,8 @@ static void add_extent(json_t *cost, const Flotilla__KnownLoss *loss)
         add_sentence(cost, "The latest records may be gone. New records get much higher offsets.");
     else if (loss->end_offset < 0)
         add_sentence(cost, "An unknown number of records is %s. New records get much higher offsets.", verb);
+    else if (records >= PLAUSIBLE_RECORDS && (loss->effects & LOSS_READS_BUCKET) == 0)
+        add_sentence(cost, "An unknown number of records is %s. All other records stay.", verb);
     else if (records > 0 && (loss->effects & LOSS_READS_BUCKET) == 0)
         add_sentence(cost, "At most %" PRId64 " %s %s. All other records stay.", records,
                      records == 1 ? "record is" : "records are", verb);

@@ -72,6 +72,11 @@ const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t
     return q != NULL ? &q->meta : NULL;
 }
 
+uint64_t metadata_added_queues(const struct metadata *m)
+{
+    return m->queues->added_queues;
+}
+
 uint64_t metadata_last_queue_id(const struct metadata *m)
 {
     return m->queues->last_queue_id;

@@ -111,6 +111,9 @@ const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t
 /* Returns true if the queue existed and has been deleted. An id that is merely unknown may be a newer one. */
 bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id);
 uint64_t metadata_last_queue_id(const struct metadata *m);
+/* Counts the queues of this node's last snapshot and all later ones. The ids cannot, because they skip ahead
+ * after a loss. */
+uint64_t metadata_added_queues(const struct metadata *m);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);

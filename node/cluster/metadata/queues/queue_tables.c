@@ -695,6 +695,7 @@ static int add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
     struct queue_entry *q = memory_zalloc(sizeof *q);
     q->vhost = tables_vhost(t, record->vhost);
     q->meta.id = t->last_queue_id = record->id;
+    t->added_queues++;
     q->meta.vhost = q->vhost->name;
     list_init(&q->inbound);
     adopt_record(t, q, record);

@@ -97,6 +97,7 @@ struct queue_tables {
     struct change_list *changes; /* That of the metadata. */
     uint64_t version;            /* See metadata_queues_version. It is local to the node. */
     uint64_t last_queue_id;
+    uint64_t added_queues;           /* See metadata_added_queues. */
     struct sorted_set vhosts;        /* By name. */
     struct sorted_set queues;        /* By id. */
     struct sorted_set with_jobs;     /* By id; see metadata_each_queue_with_job. */

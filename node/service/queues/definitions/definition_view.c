@@ -74,7 +74,7 @@ void view_each_vhost_name(const struct service *s, void (*each)(void *data, cons
 
 uint64_t view_created_queues(const struct service *s)
 {
-    return metadata_last_queue_id(view_metadata(s));
+    return metadata_added_queues(view_metadata(s));
 }
 
 static void list_queue(void *data, const struct queue_meta *q)

@@ -1,4 +1,5 @@
 /* Plays the part of the HTTP server for the schema registry and the management API; see registry_client.h. */
+#include "tests/unit/support/protocols/registry_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/http/endpoints.h"
@@ -6,7 +7,6 @@
 #include "node/frontend/management/management.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/unit/support/protocols/registry_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -92,6 +92,8 @@ int registry_client_wait(struct registry_client *c)
         code = (int)c->response.status;
         ASSERT(code < 400 || json_string_length(json_object_get(result, "reason")) > 0);
         ASSERT(body->size > 0 || code == 201 || code == 204);
+        if (c->inspect != NULL)
+            c->inspect(result);
         json_decref(result);
     } else if (c->response.status != 200) {
         const char *message;

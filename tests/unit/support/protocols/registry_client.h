@@ -5,11 +5,13 @@
 
 #include "node/frontend/common/http/http.h"
 #include "tests/unit/support/local_nodes.h"
+#include <jansson.h>
 
-/* The owner sets the first two fields, and zeroes the others. */
+/* The owner sets the first three fields, and zeroes the others. */
 struct registry_client {
     struct local_nodes *cluster;
-    const char *user; /* The name in the client's certificate, or NULL. */
+    const char *user;                /* The name in the client's certificate, or NULL. */
+    void (*inspect)(json_t *result); /* Gets each complete result of the management API. May be NULL. */
 
     char body[1024]; /* The start of the last response, with ' for ". */
 
