@@ -136,6 +136,8 @@ static const struct limit_spec table[LIMIT_IDS] = {
           1048576, 0, 0, "consume or purge the targets that queue describe names"),
     FIXED(MOVE_LEGS, "move_legs", "copies on their way to other queues", "partition", WAITS, OBJECT, 65536, 0,
           0, "bind fewer queues to the dead-letter exchange"),
+    FIXED(MESSAGE_COPIES, "message_copies", "copies", "dead letter", DEGRADES, CREATOR, 10000, 0, 0,
+          "bind fewer queues to the dead-letter exchange"),
 
     /* Delivery. */
     CONFIGURED(OPEN_RANGES, "open_ranges", "ranges of open messages", "core", DEGRADES, USER,
@@ -186,6 +188,9 @@ static const struct limit_spec table[LIMIT_IDS] = {
                EXEMPT, "4,096 per node, or less with a low `max-connections` or `memory-bytes`", 0, 0,
                "log in promptly"),
     FIXED(OAUTH_GRANTS, "oauth_grants", "waiting logins of browsers", "client address", WAITS, EXEMPT, 8,
+          0, 0, RETRY),
+    FIXED(LOGOUTS, "logouts", "logouts of browsers in 10 s", "node", WAITS, USER, 256, 0, 0, RETRY),
+    FIXED(USER_LOGOUTS, "user_logouts", "logouts of browsers in 10 s", "user on a node", WAITS, PRIVATE, 8,
           0, 0, RETRY),
     FIXED(PEER_HANDSHAKES, "peer_handshakes", "connections of peers in their handshake", "core", EVICTS,
           EXEMPT, 64, 0, 0, "keep other traffic from the peer port"),

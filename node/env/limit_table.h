@@ -71,6 +71,7 @@ enum limit_id {
     LIMIT_WAITING_DEAD_LETTERS,
     LIMIT_WAITING_RUNS,
     LIMIT_MOVE_LEGS,
+    LIMIT_MESSAGE_COPIES,
 
     /* Delivery. */
     LIMIT_OPEN_RANGES,
@@ -98,6 +99,8 @@ enum limit_id {
     /* Connections and requests. */
     LIMIT_PRELOGIN_CONNECTIONS,
     LIMIT_OAUTH_GRANTS,
+    LIMIT_LOGOUTS,
+    LIMIT_USER_LOGOUTS,
     LIMIT_PEER_HANDSHAKES,
     LIMIT_PEER_QUEUE_BYTES,
     LIMIT_PEER_REQUESTS,

@@ -16,7 +16,7 @@ struct host_limits {
     pthread_mutex_t hashing;
     pthread_mutex_t lock; /* Protects the following fields. */
     struct fair_pool shares;
-    struct recent_logout logouts[LOGOUTS_PER_WINDOW];
+    struct bytes logouts;
 };
 
 struct host_limits *host_limits_create(struct env *env)
@@ -51,6 +51,7 @@ void host_limits_unref(struct host_limits *l)
     pthread_mutex_destroy(&l->hashing);
     pthread_mutex_destroy(&l->lock);
     fair_pool_close(&l->shares);
+    bytes_close(&l->logouts);
     free(l);
 }
 
@@ -112,10 +113,10 @@ void host_limits_hash_password(struct host_limits *l, void (*hash)(void *data), 
         pthread_mutex_unlock(&l->hashing);
 }
 
-struct recent_logout *host_limits_lock_logouts(struct host_limits *l)
+struct bytes *host_limits_lock_logouts(struct host_limits *l)
 {
     pthread_mutex_lock(&l->lock);
-    return l->logouts;
+    return &l->logouts;
 }
 
 void host_limits_unlock_logouts(struct host_limits *l)

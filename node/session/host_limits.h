@@ -10,6 +10,7 @@
 #include "node/env/host_shared.h"
 #include "node/security/fair_pool.h"
 #include "node/session/sessions.h"
+#include "proto/bytes.h"
 
 struct host_limits;
 
@@ -46,14 +47,8 @@ void host_limits_release(struct host_limits *l, struct host_slot *slot);
 /* Calls `hash` once no other core hashes a password. `l` may be NULL. [worker] */
 void host_limits_hash_password(struct host_limits *l, void (*hash)(void *data), void *data);
 
-enum { LOGOUTS_PER_WINDOW = 256 }; /* See login/browser_session.h. */
-
-struct recent_logout {
-    uint64_t user_tag, expiry_ms;
-};
-
-/* Locks and returns the host's LOGOUTS_PER_WINDOW recent logouts. */
-struct recent_logout *host_limits_lock_logouts(struct host_limits *l);
+/* Locks and returns the host's recent logouts, whose format is private to login/browser_session.c. */
+struct bytes *host_limits_lock_logouts(struct host_limits *l);
 void host_limits_unlock_logouts(struct host_limits *l);
 
 #endif

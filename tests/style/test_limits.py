@@ -35,25 +35,25 @@ The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute
 and `flotilla_limit_near`, which have the label `limit`. The usage is that of the fullest core, partition or connection. For work in flight, it may be the peak of the last 10 to 20 s.
 """
 # These limits raise the alert, but what they count ends soon, so its recent peak is enough.
-SHORT_LIVED = {"AMQP_BUFFERED_BYTES", "CONNECTION_SHARE_SESSIONS", "QUEUE_TRANSACTION_BYTES", "REPLY_BYTES", "REPUBLISH_BYTES", "TRANSACTION_PARTITIONS",
+SHORT_LIVED = {"AMQP_BUFFERED_BYTES", "CONNECTION_SHARE_SESSIONS", "MESSAGE_COPIES", "QUEUE_TRANSACTION_BYTES", "REPLY_BYTES", "REPUBLISH_BYTES", "TRANSACTION_PARTITIONS",
                "USER_ENTRY_BYTES"}  # The last one is measured when entries are added.
-# Constants that look like capacities, with the reason for which they are not rows.
-NOT_ROWS = {
-    "DETAIL_BYTES_MAX": "edits wait until the mover has taken earlier ones",
-    "OUTCOMES_MAX": "the size of one commit",
-    "PREFETCH_MAX": "the largest prefetch that a consumer can ask for",
-    "PRELOGIN_FRAMES_MAX": "only a faulty client exceeds it",
-    "UNWRITTEN_RESPONSES_MAX": "only a faulty peer exceeds it",
-    "PROPERTIES_MAX": "the size of one request",
-    "QUEUE_SEND_MAX_HEADERS": "the size of one request",
-    "MESSAGE_BODY_MAX": "the size of one message",
-    "OFFSETS_COMMIT_MAX": "the size of one commit",
-    "IN_SYNC_MAX": "the size of one message",
-    "LISTED_MAX": "the size of one listing",
-}
+# Constants that look like capacities, by the reason for which they are not rows.
+NOT_ROWS = {name for names in {
+    "the size of one request, message, definition or response": """
+        AMQP1_MESSAGE_MAX ASSIGNED_MAX ASTERISKS_MAX BATCH_BYTES_MAX BATCH_RECORDS_MAX EDGES_MAX FRAME_HOLDERS_MAX FRAME_RUNS_MAX GROUPS_MAX
+        BATCH_MAX_SIZE HANDSHAKE_MAX_BYTES LOG_READ_MAX_SLICES PATH_MAX_BYTES IN_SYNC_MAX KEYS_MAX LISTED_MAX LOGS_MAX MESSAGE_BODY_MAX OFFSETS_COMMIT_MAX OUTCOMES_MAX PARTITION_SET_MAX PERMISSION_TAGS_MAX
+        PROPERTIES_MAX QUEUE_SEND_MAX_HEADERS SCHEMA_UNIT_REFERENCES_MAX SELECTION_COST_MAX SELECTOR_TERM_MAX SQS_VALUES_MAX JSON_ARGUMENT_VALUES_MAX
+        SUBSCRIPTIONS_TOPICS_MAX TAGS_MAX TOKENS_MAX TRACE_MESSAGES_MAX TRACE_MESSAGE_BYTES_MAX USER_KEYS_MAX""",
+    "only a faulty client or peer exceeds it": "LEADERS_MAX PRELOGIN_FRAMES_MAX UNWRITTEN_RESPONSES_MAX",
+    "the largest prefetch that a consumer can ask for": "PREFETCH_MAX",
+    "its owner only waits until earlier work has ended": "ACK_BYTES_MAX COMPACTION_CHECKPOINTS_MAX DETAIL_BYTES_MAX STEP_RECORDS_PER_QUEUE",
+    "a row has the same value, or applies first": "ALERTS_MAX CLUSTER_NODES_MAX",
+    "it only makes a lag larger": "CONNECTIONS_PER_CLIENT_MAX",
+    "a stored format has it, and older sessions of browsers end beyond it": "LOGOUTS_PER_USER SESSION_KEYS_PER_NODE",
+}.values() for name in names.split()}
 
 SHARING = {"USER": "per user", "CREATOR": "per creator", "PRIVATE": "private", "OBJECT": "one object"}
-PRIVATE_SCOPES = {"connection", "consumer", "consumer and partition", "publisher", "queue transaction", "share session", "transaction", "user", "user on a core"}
+PRIVATE_SCOPES = {"connection", "consumer", "consumer and partition", "publisher", "queue transaction", "share session", "transaction", "user", "user on a core", "user on a node"}
 OBJECT_SCOPES = {"classic group", "consumer group", "partition", "partition of a queue", "producer and partition", "share group", "subject"}
 # The rows that need no share. Add one only if a client without a right on the cluster cannot use it to stop another user.
 EXEMPT = {name: reason for reason, names in {
@@ -107,8 +107,9 @@ def make_page(rows):
 def limits_with_test_of_share():
     """Returns the limits that a test fills for one user. One more test iterates over all pools of the sessions."""
     paths = [*glob.glob("tests/unit/frontend/access/test_*shares.c"), "tests/unit/app/definitions/test_delegation.c",
+             "tests/unit/frontend/access/test_sessions.c", "tests/unit/queue/move/test_route.c",
              "tests/unit/security/test_audit.c"]
-    cases = re.findall(r"(?:assert_share\w+\(|{)LIMIT_(\w+),", "".join(open(path).read() for path in paths))
+    cases = re.findall(r"(?:assert_share\w+\(|exhaust\(|{)LIMIT_(\w+),", "".join(open(path).read() for path in paths))
     return {*cases, *re.findall(r"LIMIT_(USER_\w*BYTES)", open("tests/unit/frontend/access/test_user_memory.c").read())}
 
 
@@ -120,7 +121,7 @@ def check_rows(rows, ids, code):
     for first, last in re.findall(r"id = LIMIT_(\w+); id <= LIMIT_(\w+); id\+\+\)\s+limit_watch", code):
         reported.update(ids[ids.index(first):ids.index(last) + 1])
     has_peak, used = passed_to("limit_admits"), set(re.findall(r"\bLIMIT_(\w+)", code))
-    shared = {"USER": passed_to(r"fair_pool_init\(|audit_shares_init\(|fair_table_\w+\(|struct pool_spec"),
+    shared = {"USER": passed_to(r"fair_pool_init\(|fair_share\(|audit_shares_init\(|fair_table_\w+\(|struct pool_spec"),
               "CREATOR": passed_to(r"struct charged_creation|limit_share_reached\(|shared_limits\[\]"),
               "PRIVATE": {row.id for row in rows if row.scope in PRIVATE_SCOPES},
               "OBJECT": {row.id for row in rows if row.scope in OBJECT_SCOPES}, "EXEMPT": EXEMPT}
@@ -143,14 +144,31 @@ def check_rows(rows, ids, code):
             yield f"the error text of LIMIT_{row.id} is too long"
 
 
+def find_capacities(text):
+    """Yields the constants that a function treats as capacities."""
+    constant = r"(?!ERR_|LIMIT_|RULE_|U?INT\d*_|SIZE_MAX)(\w+_(?:MAX|CAPACITY)|(?:\w+_)?MAX_\w+|\w+_PER_[A-Z]+|(?!REJECTED_|FLOTILLA_)\w+_LIMIT)\b"
+    rejection = r"ERR_OVERLOADED|ERR_LIMIT_REACHED|ERR_\w+_FULL|ERR_TOO_MANY|_DECLINES|resource-limit|[Tt]oo many|limit of|is.full"
+    for function in re.findall(r"^\w[^;{}]*\)\n{\n.*?^}", text, re.S | re.M):
+        is_admission = re.match(r"(static )?bool \w*(admit|has_room|may_add|is_full|add_|take)", function)
+        for match in re.finditer(rf"(\S+) (?:==|>=|>|<|<=) {constant}", function):
+            if re.search(r"_([MNU]?S|NAME|KEY|VALUE|TEXT)(_MAX)?$", match[2]):  # A time, or the length of a text.
+                continue
+            if (is_admission or "HASH_COUNT" in match[1] or re.search(rejection, "".join(function[match.end():].split(";")[:2])) or
+                    re.search(r"^USER_|_PER_(WINDOW|USER|ACCOUNT|NODE|HOST|CORE|CLIENT|CONNECTION|SESSION|QUEUE|TOPIC)", match[2])):
+                yield match[2]
+
+
 def check_constants(sources):
-    """Finds a stored count that is compared with a constant just before a rejection."""
-    comparison = r"(?:->[\w.]+\)?(?: \+ [\w.>-]+)?) (?:==|>=|>|<|<=) (?!ERR_|\w+_M?S\b)(\w*(?:_MAX|MAX_|_CAPACITY|_LIMIT|_PER_)\w*)"
-    rejection = r"ERR_OVERLOADED|ERR_LIMIT_REACHED|ERR_\w+_FULL|ERR_TOO_MANY|resource-limit|[Tt]oo many|limit of|is full"
-    for path, text in sources.items():
-        for name in re.findall(rf"{comparison}(?=(?:[^;}}]*{{[^;}}]*;)?[^;}}]*(?:{rejection}))", text):
-            if name not in NOT_ROWS:
-                yield f"{path}: {name} limits a table or pool; make it a row of node/env/limit_table.c"
+    samples = ["void f(void)\n{\n    if (count > A_MAX) {\n        t->verdict = TARGET_DECLINES;\n    }\n}",
+               "static bool add_entry(void)\n{\n    for (i = 0; i < A_CAPACITY; i++)\n        ;\n}",
+               "int f(void)\n{\n    return own == A_PER_WINDOW;\n}",
+               "int f(void)\n{\n    if (t->count == A_MAX)\n        return ERR_OVERLOADED;\n}"]
+    assert all(any(find_capacities(sample)) for sample in samples)
+    found = {name: path for path, text in sources.items() for name in find_capacities(text)}
+    for name in found.keys() - NOT_ROWS:
+        yield f"{found[name]}: {name} limits a table or pool; make it a row of node/env/limit_table.c"
+    for name in NOT_ROWS - found.keys():
+        yield f"{name} no longer looks like a capacity; remove it from NOT_ROWS"
 
 
 table = list(read_rows())

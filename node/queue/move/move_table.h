@@ -22,8 +22,6 @@
 #include "proto/queue/obstacle.h"
 #include <string.h>
 
-enum { MOVE_LEGS_MAX = 10000 /* Limit on the legs of one operation, which must fit into a state entry. */ };
-
 struct move_key {
     uint64_t queue_id;
     int64_t offset;

@@ -3,14 +3,20 @@
  * declines its copy unless the message needs it (keep_last_copies), and otherwise the copy waits. */
 #include "node/queue/move/mover_internal.h"
 
+#include "node/base/id_map.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/queue/routing/held_copies.h"
 #include "node/security/access_policy.h"
+#include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/dependencies.h"
 #include "proto/queue/profile.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdlib.h>
 
 enum {
     LEG_COST = 500,
@@ -213,29 +219,99 @@ static void keep_last_copies(const struct choosing *c)
     }
 }
 
+/* ---- the limit on copies ---- */
+
 /* The copies of a message and its advisory are recorded in one state entry, in which the names of a
- * subscription take the room of several legs. The queues beyond that limit decline: the newest first, and
- * those of the source's owner last. */
-static void limit_copies(const struct choosing *c)
+ * subscription take the room of several legs. */
+static uint64_t weight_of(const struct chosen_target *t)
 {
-    const struct mover *m = c->mover;
-    const bool may_exceed = chosen_count(m) >= MOVE_LEGS_MAX || m->route.walk.subscription_count > 0;
-    size_t count = 1;
-    for (int is_own = 1; is_own >= 0 && may_exceed; is_own--) {
-        for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++) {
-            const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), t->queue_id);
-            const struct subscription *s = t->wrapped_for;
-            if (t->verdict == TARGET_DECLINES ||
-                have_same_owner(mover_metadata(m), c->request->source, q) != is_own)
-                continue;
-            count += s != NULL ? 2 + (strlen(s->topic) + strlen(s->queue)) / LEG_BYTES : 1;
-            if (count > MOVE_LEGS_MAX) {
-                t->verdict = TARGET_DECLINES;
-                t->obstacle = OBSTACLE_ROUTE_TOO_COSTLY;
-            }
-        }
+    const struct subscription *s = t->wrapped_for;
+    if (t->verdict == TARGET_DECLINES)
+        return 0;
+    return s != NULL ? 2 + (strlen(s->topic) + strlen(s->queue)) / LEG_BYTES : 1;
+}
+
+/* The weights of the copies for the queues of one account. */
+struct copy_share {
+    uint64_t wanted, room;
+    bool owns_source;
+};
+
+/* The source's owner comes first. The others get equal parts of the rest, and leave what they do not want to
+ * those who want more (max-min fairness). */
+static void divide_room(struct copy_share **shares, size_t count, uint64_t room)
+{
+    for (size_t i = 0; i < count; i++) {
+        shares[i]->room = min_u64(shares[i]->wanted, shares[i]->owns_source ? room : room / (count - i));
+        room -= shares[i]->room;
     }
 }
+
+static int compare_shares(const void *left, const void *right)
+{
+    const struct copy_share *a = *(struct copy_share *const *)left, *b = *(struct copy_share *const *)right;
+    if (a->owns_source != b->owns_source)
+        return a->owns_source ? -1 : 1;
+    return a->wanted != b->wanted ? (a->wanted > b->wanted) - (a->wanted < b->wanted) : (a > b) - (a < b);
+}
+
+static const char *account_of(const struct mover *m, const struct queue_meta *q)
+{
+    return q->user != NULL ? metadata_account(mover_metadata(m), q->user) : "";
+}
+
+/* The newest queues of each account that exceeds its share decline. */
+static void share_copies(const struct choosing *c, uint64_t room)
+{
+    const struct mover *m = c->mover;
+    struct chosen_target *targets = chosen_targets(m);
+    struct copy_share *shares = memory_zalloc(chosen_count(m) * sizeof *shares);
+    struct copy_share **order = memory_alloc(chosen_count(m) * sizeof *order);
+    struct id_map by_account = {0};
+    size_t count = 0;
+    for (size_t i = 0; i < chosen_count(m); i++) {
+        const struct queue_meta *q = metadata_queue_by_id(mover_metadata(m), targets[i].queue_id);
+        const uint64_t tag = user_tag(account_of(m, q));
+        struct copy_share *share = id_map_find(&by_account, tag);
+        if (share == NULL) {
+            share = order[count] = &shares[count];
+            share->owns_source = have_same_owner(mover_metadata(m), c->request->source, q);
+            id_map_add(&by_account, tag, share);
+            count++;
+        }
+        share->wanted += weight_of(&targets[i]);
+    }
+    qsort(order, count, sizeof *order, compare_shares);
+    divide_room(order, count, room);
+    for (struct chosen_target *t = targets; t < targets + chosen_count(m); t++) {
+        const char *account = account_of(m, metadata_queue_by_id(mover_metadata(m), t->queue_id));
+        struct copy_share *share = id_map_find(&by_account, user_tag(account));
+        if (weight_of(t) <= share->room) {
+            share->room -= weight_of(t);
+            continue;
+        }
+        t->verdict = TARGET_DECLINES;
+        t->obstacle = OBSTACLE_ROUTE_TOO_COSTLY;
+        if (limit_has_shares(m->log->env) && account[0] != '\0')
+            limit_share_reached(m->log->env, LIMIT_MESSAGE_COPIES, account);
+    }
+    id_map_close(&by_account);
+    free(order);
+    free(shares);
+}
+
+static void limit_copies(const struct choosing *c)
+{
+    enum { ADVISORY_WEIGHT = 1 };
+    const struct mover *m = c->mover;
+    uint64_t weight = ADVISORY_WEIGHT;
+    for (size_t i = 0; i < chosen_count(m); i++)
+        weight += weight_of(&chosen_targets(m)[i]);
+    if (!limit_admits(m->log->env, LIMIT_MESSAGE_COPIES, weight))
+        share_copies(c, limit_value(m->log->env, LIMIT_MESSAGE_COPIES) - ADVISORY_WEIGHT);
+}
+
+/* ---- choosing ---- */
 
 static bool is_chosen(const struct mover *m, uint64_t queue_id)
 {

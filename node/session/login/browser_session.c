@@ -2,10 +2,12 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/browser_sessions.h"
 #include "node/cluster/session_key.h"
+#include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
 #include "node/session/host_limits.h"
 #include "node/session/login/login_internal.h"
+#include "node/session/pools.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -123,28 +125,45 @@ struct session_verdict browser_session_check(const struct login *l, struct sasl_
 
 /* ---- logouts ---- */
 
-static bool add_logout(struct recent_logout *recent, uint64_t now_ms, uint64_t tag)
+struct recent_logout {
+    uint64_t user_tag, account_tag, expiry_ms;
+};
+
+/* The users of a scope have one share, because a delegate can create any number of them. */
+static bool add_logout(struct bytes *recent, const struct session *session)
 {
-    struct recent_logout *unused = NULL;
-    unsigned own = 0;
-    for (size_t i = 0; i < LOGOUTS_PER_WINDOW; i++) {
-        if (recent[i].expiry_ms <= now_ms)
-            unused = &recent[i];
-        else
-            own += recent[i].user_tag == tag;
+    struct env *env = session->sessions->env;
+    const uint64_t now_ms = env_now_ms(env);
+    const struct recent_logout added = {user_tag(session->user), user_tag(session->account),
+                                        now_ms + LOGOUT_WINDOW_MS};
+    struct recent_logout *items = (void *)recent->data;
+    uint64_t count = 0, of_user = 0, of_account = 0;
+    for (size_t i = 0; i < recent->size / sizeof added; i++) {
+        if (items[i].expiry_ms <= now_ms)
+            continue;
+        of_user += items[i].user_tag == added.user_tag;
+        of_account += items[i].account_tag == added.account_tag;
+        items[count++] = items[i];
     }
-    if (unused == NULL || own == USER_LOGOUTS_PER_WINDOW)
+    recent->size = count * sizeof added;
+    if (!limit_admits(env, LIMIT_USER_LOGOUTS, of_user + 1) || !limit_admits(env, LIMIT_LOGOUTS, count + 1))
         return false;
-    *unused = (struct recent_logout){tag, now_ms + LOGOUT_WINDOW_MS};
+    if (of_account >=
+        fair_share(limit_value(env, LIMIT_LOGOUTS), count - of_account, session_is_admin(session))) {
+        limit_reached(env, LIMIT_LOGOUTS);
+        limit_share_reached(env, LIMIT_LOGOUTS, session->account);
+        return false;
+    }
+    bytes_append(recent, &added, sizeof added);
     return true;
 }
 
-static bool admit_logout(const struct sessions *s, uint64_t tag)
+static bool admit_logout(const struct session *session)
 {
-    struct host_limits *host = host_limits_of(s->config);
+    struct host_limits *host = host_limits_of(session->sessions->config);
     if (host == NULL)
-        return add_logout(s->logins->recent_logouts, env_now_ms(s->env), tag);
-    bool is_added = add_logout(host_limits_lock_logouts(host), env_now_ms(s->env), tag);
+        return add_logout(&session->sessions->logins->recent_logouts, session);
+    bool is_added = add_logout(host_limits_lock_logouts(host), session);
     host_limits_unlock_logouts(host);
     return is_added;
 }
@@ -167,7 +186,7 @@ int browser_session_end(const struct login *l, struct browser_logout *logout)
     record.user_tag = user_tag(l->session->user);
     record.id = l->claims.id;
     record.version = l->claims.version;
-    if (!admit_logout(s, record.user_tag)) {
+    if (!admit_logout(l->session)) {
         audit_session(l, "log-out", record.id, ERR_OVERLOADED);
         return ERR_OVERLOADED;
     }

@@ -15,9 +15,9 @@
 
 enum {
     BROWSER_SESSION_MAX_MS = 12 * 60 * 60 * 1000,
-    /* A logout is a change of the metadata that needs no right, so each node limits their rate. */
+    /* A logout is a change of the metadata that needs no right, so the limits `logouts` and
+     * `user_logouts` apply to those of this period. */
     LOGOUT_WINDOW_MS = 10 * 1000,
-    USER_LOGOUTS_PER_WINDOW = 8,
 };
 
 /* Returns a number that is the same on all nodes of this cluster and differs in other clusters, or 0 until

@@ -39,7 +39,7 @@ struct logins {
     struct list conversions;    /* The imported passwords that are being replaced after a login. */
 
     struct recent_logins correct_passwords, audited;
-    struct recent_logout recent_logouts[LOGOUTS_PER_WINDOW];
+    struct bytes recent_logouts; /* Unused on a host with several cores; see host_limits_lock_logouts. */
     uint64_t password_hashes;
     struct metric password_hashes_metric;
 
@@ -61,7 +61,7 @@ struct login_exchange {
     uint64_t started_ns;
     bool awaits_ready;
     struct routing_wait lease; /* For a browser session, whose cookie is in `token`. */
-    bool is_rejected; /* True once a failure has been recorded. The exchange can then only fail. */
+    bool is_rejected;          /* True once a failure has been recorded. The exchange can then only fail. */
     int status;
     struct env_timer timer; /* Ends the wait for access_is_ready, or delivers the result. */
 

@@ -58,6 +58,7 @@ void logins_close(struct sessions *s)
             metrics_remove(&logins->outcome_metrics[method][outcome]);
     for (unsigned end = 0; end < SESSION_ENDS; end++)
         metrics_remove(&logins->end_metrics[end]);
+    bytes_close(&logins->recent_logouts);
     free(logins);
     s->logins = NULL;
 }

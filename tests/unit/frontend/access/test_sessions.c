@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/recovery/restored_metadata.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/http/endpoints.h"
 #include "node/session/login/browser_session.h"
 #include "node/session/login/login_internal.h"
@@ -246,16 +247,51 @@ static void test_logouts_of_one_user_are_limited_without_affecting_others(void *
 {
     char cookie[TEXT_SIZE], admin[TEXT_SIZE];
     (void)state;
-    for (unsigned i = 0; i <= USER_LOGOUTS_PER_WINDOW; i++) {
+    const uint64_t limit = limit_value(NULL, LIMIT_USER_LOGOUTS);
+    for (unsigned i = 0; i <= limit; i++) {
         log_in(0, "alice", cookie);
-        assert_int_equal(SEND("DELETE", "/auth/session", .cookie = cookie),
-                         i < USER_LOGOUTS_PER_WINDOW ? 204 : 503);
+        assert_int_equal(SEND("DELETE", "/auth/session", .cookie = cookie), i < limit ? 204 : 503);
     }
     log_in(0, LOCAL_NODES_ADMIN, admin);
     assert_int_equal(SEND("DELETE", "/auth/session", .cookie = admin), 204);
     sim_run_for(cluster.sim, LOGOUT_WINDOW_MS * NS_PER_MS);
     assert_int_equal(SEND("DELETE", "/auth/session", .cookie = cookie), 204);
     assert_everywhere(cookie, 401);
+}
+
+static unsigned log_in_and_out(const char *user)
+{
+    char cookie[TEXT_SIZE];
+    log_in(0, user, cookie);
+    return SEND("DELETE", "/auth/session", .cookie = cookie);
+}
+
+static void assert_share_reached(enum limit_id id, const char *account)
+{
+    const char *users[LIMIT_NAMED_USERS];
+    assert_int_equal(limit_users_at_share(local_nodes_env(&cluster, 0), id, true, users), 1);
+    assert_string_equal(users[0], account);
+}
+
+static void test_users_of_one_scope_leave_logouts_for_others(void **state)
+{
+    static const char *const members[] = {"team-a", "team-b"};
+    struct client c;
+    (void)state;
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(
+        client_run(&c, NULL, "alterQuota", "{'user': '" ACL_SCOPE_PREFIX "team-', 'storage_bytes': 1000000}"),
+        0);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(client_run(&c, NULL, "createUser", "{'name': '%s', 'password': '%s'}", members[i],
+                                    test_password(members[i])),
+                         0);
+    client_close(&c);
+    limit_override(local_nodes_env(&cluster, 0), LIMIT_LOGOUTS, 8);
+    for (unsigned i = 0; i < 8; i++)
+        assert_int_equal(log_in_and_out(members[i % 2]), i < 6 ? 204 : 503);
+    assert_share_reached(LIMIT_LOGOUTS, ACL_SCOPE_PREFIX "team-");
+    assert_int_equal(log_in_and_out("alice"), 204);
 }
 
 /* ---- metadata that has lost changes ---- */
@@ -429,6 +465,7 @@ int main(void)
         TEST(test_session_ends_with_its_password_or_user),
         TEST(test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout),
         TEST(test_logouts_of_one_user_are_limited_without_affecting_others),
+        TEST(test_users_of_one_scope_leave_logouts_for_others),
         TEST(test_restore_revives_no_session),
         TEST(test_recovery_that_may_lose_a_logout_ends_all_sessions),
         cmocka_unit_test(test_dropped_logouts_stay_in_effect_also_in_a_snapshot),

@@ -1,6 +1,7 @@
 /* Tests the routing function for every origin, and what the mover makes of its verdicts. */
 #include "tests/unit/queue/move/world.h"
 
+#include "node/env/limit_usage.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/routing/route.h"
 #include <stdio.h>
@@ -324,23 +325,31 @@ static void test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined(void 
     assert_int_equal(w->declines, 5);
 }
 
-static void test_queues_beyond_the_limit_on_copies_decline_but_not_the_owners(void **state)
+/* Subscribes as many queues as the limit allows copies. */
+static void exhaust(enum limit_id id, struct world *w, const char *user)
+{
+    w->omits_engines = true;
+    for (unsigned i = 0; i < limit_value(NULL, id); i++) {
+        char name[32];
+        snprintf(name, sizeof name, "tmp%u", i);
+        subscribe(w, user, name, "");
+    }
+    w->omits_engines = false;
+}
+
+static void test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_other_users(void **state)
 {
     struct world *w = *state;
     w->user = "team";
     world_create_queue(w, "q", FANOUT);
-    w->omits_engines = true;
-    for (unsigned i = 0; i < MOVE_LEGS_MAX; i++) {
-        char name[16];
-        snprintf(name, sizeof name, "tmp%u", i);
-        subscribe(w, "reader", name, "");
-    }
-    w->omits_engines = false;
+    exhaust(LIMIT_MESSAGE_COPIES, w, "greedy");
+    subscribe(w, "modest", "audit", "");
     subscribe(w, "team", "tasks", "");
     world_publish(w, "q", 0, 1, false);
     world_run(w, 100);
     assert_string_equal(world_ids(w, "tasks"), "0");
-    assert_int_equal(w->declines, 2);
+    assert_string_equal(world_ids(w, "audit"), "0");
+    assert_int_equal(w->declines, 3);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -357,7 +366,7 @@ int main(void)
         TEST(test_subscriber_over_its_quota_declines_until_it_has_room),
         TEST(test_last_copy_waits_for_the_quota_of_another_user),
         TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined),
-        TEST(test_queues_beyond_the_limit_on_copies_decline_but_not_the_owners),
+        TEST(test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_other_users),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
