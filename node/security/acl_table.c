@@ -384,6 +384,7 @@ struct listing {
     void (*each_rule)(void *data, const struct acl *rule);
     void (*each_role)(void *data, const char *role);
     void *data;
+    enum acl_resource resource;
 };
 
 static void list_rules(void *data, const struct principal *p)
@@ -404,6 +405,22 @@ void acl_table_each_of_user(const struct acl_table *t, const struct access_reque
                             void (*each)(void *data, const struct acl *rule), void *data)
 {
     each_principal(t, request, list_rules, &(struct listing){.each_rule = each, .data = data});
+}
+
+static void list_rules_of_type(void *data, const struct principal *p)
+{
+    const struct listing *l = data;
+    size_t at =
+        sorted_set_position(&p->rules, &(struct key){l->resource, ACL_LITERAL, "", 0, ""}, compare_key);
+    for (; at < p->rules.count && ((const struct acl *)p->rules.items[at])->resource == l->resource; at++)
+        l->each_rule(l->data, p->rules.items[at]);
+}
+
+void acl_table_each_of_type(const struct acl_table *t, const struct access_request *request,
+                            void (*each)(void *data, const struct acl *rule), void *data)
+{
+    each_principal(t, request, list_rules_of_type,
+                   &(struct listing){.each_rule = each, .data = data, .resource = request->resource});
 }
 
 void acl_table_each_of_role(const struct acl_table *t, const char *role,

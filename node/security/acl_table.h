@@ -84,6 +84,10 @@ void acl_table_each(const struct acl_table *t, const struct acl *filter,
  * is. It uses only the user, the host and the roles of `request`. A rule may be reported twice. */
 void acl_table_each_of_user(const struct acl_table *t, const struct access_request *request,
                             void (*each)(void *data, const struct acl *rule), void *data);
+/* Works like acl_table_each_of_user for the rules of the request's resource type, and does not visit the
+ * others. */
+void acl_table_each_of_type(const struct acl_table *t, const struct access_request *request,
+                            void (*each)(void *data, const struct acl *rule), void *data);
 
 /* ---- roles ---- */
 

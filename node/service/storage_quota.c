@@ -1,6 +1,7 @@
 #include "node/service/storage_quota.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
@@ -37,7 +38,7 @@ enum {
 struct account {
     char *user;
     uint64_t used_bytes;
-    uint64_t admitted_bytes; /* By this node since its last report. */
+    uint64_t admitted_bytes;              /* By this node since its last report. */
     uint64_t moved_bytes, moves_began_ms; /* The moves that this node has admitted since that time. */
     uint64_t overdrawn_log_id;            /* The last log that has taken a move beyond the ceiling. */
     bool is_overdrawn;                    /* It has not been empty since. */
@@ -46,12 +47,12 @@ struct account {
 };
 
 struct sized_log {
-    uint64_t id; /* A queue log's id, which for a partition is that of its Raft group. */
+    uint64_t id;                 /* A queue log's id, which for a partition is that of its Raft group. */
     struct account *accounts[3]; /* Its owner's, that of the owner's scope if it has a quota, and NULL. */
     uint64_t bytes;
     bool is_known;
     uint64_t changed; /* The tick in which this node measured a new size, or 0 if it does not lead the log. */
-    uint64_t listed;  /* The last listing that found the log. */
+    struct list in_changes; /* In `changes` unless `changed` is 0. */
     UT_hash_handle hh;
 };
 
@@ -69,7 +70,10 @@ struct storage_quotas {
     struct account *accounts;
     struct sized_log *logs;
     struct quota_recipient *recipients;
-    uint64_t listed_version, listings, ticks;
+    struct list changes; /* The logs that this node leads, in the order of `changed`. */
+    uint64_t ticks;
+    /* How far the table has followed the metadata. */
+    uint64_t version, change_cursor, quota_changes;
     struct env_timer timer;
     bool is_hurried;
 
@@ -96,6 +100,16 @@ static void set_bytes(struct sized_log *log, uint64_t bytes)
     }
     log->bytes = bytes;
     log->is_known = true;
+}
+
+/* Makes the next reports include the log, or with `is_led` false omit it. */
+static void set_changed(struct storage_quotas *q, struct sized_log *log, bool is_led)
+{
+    if (log->changed != 0)
+        list_remove(&log->in_changes);
+    log->changed = is_led ? q->ticks + 1 : 0;
+    if (is_led)
+        list_push(&q->changes, &log->in_changes);
 }
 
 static void set_overdrawn(const struct sized_log *log)
@@ -133,6 +147,7 @@ static void leave_account(struct storage_quotas *q, struct account *a)
 static void remove_log(struct storage_quotas *q, struct sized_log *log)
 {
     set_bytes(log, 0);
+    set_changed(q, log, false);
     for (struct account **a = log->accounts; *a != NULL; a++)
         leave_account(q, *a);
     HASH_DEL(q->logs, log);
@@ -192,39 +207,92 @@ static struct log_facts facts_of(const struct metadata *m, uint64_t id)
     return facts;
 }
 
-static void list_topic(void *data, const struct topic_meta *topic)
+/* ---- following the metadata ---- */
+
+/* Adds, moves or removes the log's row. Its size is reported again, because another node may have dropped it
+ * while the log briefly had an owner without a quota. */
+static void follow_log(void *data, uint64_t id)
 {
     struct storage_quotas *q = data;
-    const char *owner = metadata_topic_owner(metadata_of(q), topic);
-    if (metadata_storage_quota(metadata_of(q), owner) == 0)
+    const struct log_facts facts = facts_of(metadata_of(q), id);
+    struct sized_log *log;
+    if (facts.limit_bytes != 0) {
+        log = log_of(q, id, facts.owner);
+        set_changed(q, log, log->changed != 0);
         return;
+    }
+    HASH_FIND(hh, q->logs, &id, sizeof id, log);
+    if (log != NULL)
+        remove_log(q, log);
+}
+
+static void follow_partitions(struct storage_quotas *q, const struct topic_meta *topic)
+{
     for (uint32_t i = 0; i < topic->partition_count; i++)
-        log_of(q, topic->partitions[i].raft_group_id, owner)->listed = q->listings;
+        follow_log(q, topic->partitions[i].raft_group_id);
+}
+
+static void follow_topic(void *data, const struct topic_meta *topic)
+{
+    struct storage_quotas *q = data;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        if (topic->changed_entirely > q->version || topic->partitions[i].changed > q->version)
+            follow_log(q, topic->partitions[i].raft_group_id);
+}
+
+/* The private topic and the inbox belong to the queue's owner, and do not count as changed with it. */
+static void follow_queue(void *data, uint64_t queue_id)
+{
+    struct storage_quotas *q = data;
+    const struct metadata *m = metadata_of(q);
+    const struct queue_meta *queue = metadata_queue_by_id(m, queue_id);
+    if (queue == NULL || queue->storage == QUEUE_TRANSIENT)
+        follow_log(q, QUEUE_LOG_TRANSIENT | queue_id);
+    else if (queue->storage != QUEUE_ATTACHED)
+        follow_partitions(q, metadata_topic_by_id(m, queue->topic_id));
+    else if (queue_input_log_id(m, queue, 0) != 0)
+        follow_log(q, queue_input_log_id(m, queue, 0));
+}
+
+static void list_topic(void *data, const struct topic_meta *topic)
+{
+    follow_partitions(data, topic);
 }
 
 static void list_queue(void *data, const struct queue_meta *queue)
 {
-    struct storage_quotas *q = data;
-    if (queue->storage == QUEUE_TRANSIENT && metadata_storage_quota(metadata_of(q), queue->user) != 0)
-        log_of(q, queue_log_id(metadata_of(q), queue, 0), queue->user)->listed = q->listings;
+    if (queue->storage == QUEUE_TRANSIENT)
+        follow_log(data, QUEUE_LOG_TRANSIENT | queue->id);
 }
 
-/* Makes the table have exactly the logs whose owners have a quota. */
-static void follow_metadata(struct storage_quotas *q)
+static void follow_everything(struct storage_quotas *q)
 {
     const struct metadata *m = metadata_of(q);
     struct sized_log *log, *next;
-    if (q->listed_version == metadata_version(m))
-        return;
-    q->listed_version = metadata_version(m);
-    q->listings++;
+    HASH_ITER (hh, q->logs, log, next)
+        if (facts_of(m, log->id).limit_bytes == 0)
+            remove_log(q, log);
     if (metadata_has_storage_quotas(m)) {
         metadata_each_stored_topic(m, list_topic, q);
         metadata_each_queue(m, list_queue, q);
     }
-    HASH_ITER (hh, q->logs, log, next)
-        if (log->listed != q->listings)
-            remove_log(q, log);
+    for (struct quota_recipient *r = q->recipients; r != NULL; r = r->hh.next)
+        r->sent = 0;
+}
+
+/* Makes the table have exactly the logs whose owners have a quota. The metadata has no index by owner, so a
+ * quota that is added or removed costs a pass over all logs. */
+static void follow_metadata(struct storage_quotas *q)
+{
+    const struct metadata *m = metadata_of(q);
+    const struct change_visitor visitor = {follow_queue, follow_log};
+    if (metadata_read_changes(m, &q->change_cursor, visitor, q) &&
+        q->quota_changes == metadata_storage_quota_changes(m))
+        metadata_each_changed_topic(m, q->version, follow_topic, q);
+    else
+        follow_everything(q);
+    q->version = metadata_version(m);
+    q->quota_changes = metadata_storage_quota_changes(m);
 }
 
 /* ---- measuring and reporting ---- */
@@ -246,9 +314,9 @@ static void update(struct storage_quotas *q, struct sized_log *log)
     int64_t size = measure(q->service, log->id);
     uint64_t bytes = size > 0 ? (uint64_t)size * facts_of(metadata_of(q), log->id).replicas : 0;
     if (size < 0) {
-        log->changed = 0;
+        set_changed(q, log, false);
     } else if (log->changed == 0 || bytes != log->bytes) {
-        log->changed = q->ticks + 1;
+        set_changed(q, log, true);
         set_bytes(log, bytes);
     }
 }
@@ -262,6 +330,15 @@ static void on_reported(struct rpc_request *req, int status, const struct rpc_re
         free(r);
     else if (status != 0)
         r->sent = 0;
+}
+
+static void put_row(struct bytes *rows, const struct sized_log *log)
+{
+    const bool is_overdrawn = log->accounts[0]->is_overdrawn && log->accounts[0]->overdrawn_log_id == log->id;
+    bytes_put_u64(rows, log->id);
+    bytes_put_u64(rows, log->bytes | (log->changed == 0 ? SIZE_IS_RELAYED
+                                      : is_overdrawn    ? SIZE_IS_OVERDRAWN
+                                                        : 0));
 }
 
 static void report_to(struct storage_quotas *q, uint32_t node_id)
@@ -280,18 +357,16 @@ static void report_to(struct storage_quotas *q, uint32_t node_id)
     if (r->session != rpc_peer_session(rpc, node_id))
         r->sent = 0;
     r->session = rpc_peer_session(rpc, node_id);
-    for (const struct sized_log *log = q->logs; log != NULL; log = log->hh.next) {
-        /* A node that has restarted would otherwise not count a log whose leader is down. */
-        bool is_relayed = r->sent == 0 && log->changed == 0 && log->is_known;
-        if (log->changed > r->sent || is_relayed) {
-            bool is_overdrawn =
-                log->accounts[0]->is_overdrawn && log->accounts[0]->overdrawn_log_id == log->id;
-            bytes_put_u64(&rows, log->id);
-            bytes_put_u64(&rows, log->bytes | (is_relayed     ? SIZE_IS_RELAYED
-                                               : is_overdrawn ? SIZE_IS_OVERDRAWN
-                                                              : 0));
-        }
+    for (struct list *node = list_last(&q->changes); node != &q->changes; node = node->prev) {
+        const struct sized_log *log = LIST_ITEM(node, struct sized_log, in_changes);
+        if (log->changed <= r->sent)
+            break;
+        put_row(&rows, log);
     }
+    /* A node that has restarted would otherwise not count a log whose leader is down. */
+    for (const struct sized_log *log = q->logs; r->sent == 0 && log != NULL; log = log->hh.next)
+        if (log->changed == 0 && log->is_known)
+            put_row(&rows, log);
     if (rows.size == 0)
         return;
     struct slice payload = slice_copy(rows.data, rows.size);
@@ -356,12 +431,7 @@ static void on_tick(struct env_timer *timer)
 void storage_quotas_review(struct service *s)
 {
     struct storage_quotas *q = s->storage_quotas;
-    if (q == NULL)
-        return;
-    /* Another node may have dropped its sizes while a quota was briefly absent. */
-    for (struct quota_recipient *r = q->recipients; r != NULL; r = r->hh.next)
-        r->sent = 0;
-    if (!env_timer_running(&q->timer))
+    if (q != NULL && !env_timer_running(&q->timer))
         start_timer(q, 0);
 }
 
@@ -469,7 +539,7 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
         return error_set_code(error, ERR_OVERLOADED);
     }
     set_bytes(log, log->bytes + bytes);
-    log->changed = q->ticks + 1;
+    set_changed(q, log, true);
     a->admitted_bytes += bytes;
     a->moved_bytes += purpose == BATCH_MOVES ? bytes : 0;
     if (!q->is_hurried && a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes) {
@@ -560,6 +630,7 @@ void storage_quotas_start(struct service *s)
 {
     struct storage_quotas *q = s->storage_quotas = memory_zalloc(sizeof *q);
     q->service = s;
+    list_init(&q->changes);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_LOG_SIZES, on_report, q);
     metrics_add_counter(s->metrics, &q->rejections_metric, "flotilla_storage_quota_rejections_total",
                         "Batches that a storage quota has rejected.", "", &q->rejections);

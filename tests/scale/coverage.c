@@ -6,11 +6,14 @@
 
 enum { TYPES_MAX = 256 };
 
-/* Logins, administration and notifications are not part of the data path. */
+/* Only a world with users sends these. */
+static const char logins[] = "authenticate SaslHandshake SaslAuthenticate";
+
+/* Administration and notifications are not part of the data path. */
 static const char *const omitted[REQUEST_TABLES] = {
-    [TABLE_NATIVE] = "authenticate cluster_status node_control recover",
+    [TABLE_NATIVE] = "cluster_status node_control recover",
     [TABLE_KAFKA] =
-        "SaslHandshake SaslAuthenticate DescribeAcls CreateAcls DeleteAcls DescribeConfigs AlterConfigs "
+        "DescribeAcls CreateAcls DeleteAcls DescribeConfigs AlterConfigs "
         "IncrementalAlterConfigs ListConfigResources DescribeLogDirs CreatePartitions ElectLeaders "
         "AlterPartitionReassignments ListPartitionReassignments DescribeClientQuotas AlterClientQuotas "
         "DescribeUserScramCredentials AlterUserScramCredentials DescribeQuorum DescribeCluster "
@@ -81,7 +84,8 @@ bool coverage_check(void)
     for (enum request_table table = 0; table < REQUEST_TABLES; table++) {
         for (unsigned type = 0; type < TYPES_MAX; type++) {
             const char *name = request_name(table, (uint8_t)type);
-            if (name == NULL || is_sent[table][type] != has_word(omitted[table], name))
+            if (name == NULL || has_word(logins, name) ||
+                is_sent[table][type] != has_word(omitted[table], name))
                 continue;
             printf(is_sent[table][type]
                        ? "FAILED: an operation sends `%s`; remove it from the list in coverage.c\n"

@@ -132,21 +132,60 @@ static void fill_connections(struct world *w, unsigned first)
         kafka_client_open(&c->kafka, w->cluster.env, node_kafka_port(w->cluster.nodes[LEADER]));
         kafka_client_call_text(&c->kafka, KAFKA_API_METADATA, 9, "topics.name=t");
         world_open_amqp(w, &c->amqp, GATEWAY);
-        nats_client_open(&c->nats, &w->cluster, GATEWAY, NULL);
+        world_open_nats(w, &c->nats);
         nats_client_send(&c->nats, "SUB idle.%u 1\r\n", n);
     }
 }
 
+/* Runs an operation for each number of a step. `format` has one %u. */
+static void call_for_step(struct world *w, unsigned first, const char *operation, const char *format)
+{
+    uint64_t correlations[FILL_STEP];
+    for (unsigned i = 0; i < FILL_STEP; i++)
+        correlations[i] = client_send_operation(&w->admin, operation, format, first + i);
+    for (unsigned i = 0; i < FILL_STEP; i++)
+        if (client_wait_operation(&w->admin, correlations[i], NULL) != 0)
+            fail_msg("%s: %s", operation, w->admin.message);
+}
+
+static void fill_users(struct world *w, unsigned first)
+{
+    call_for_step(w, first, "createUser", "{'name': 'u%u', " WORLD_CREDENTIALS "}");
+}
+
+/* Each number adds a rule of the clients' own user and of their role, a role with a member, and a scope. */
+static void fill_acls(struct world *w, unsigned first)
+{
+    call_for_step(
+        w, first, "createAcls",
+        "{'rules': [{'principal': 'User:" WORLD_USER
+        "', 'operation': 'read', 'resource': 'topic', 'name': 't%1$u'}, "
+        "{'principal': 'Role:clients', 'operation': 'all', 'resource': 'queue', 'pattern': 'prefixed', "
+        "'name': 'q%1$u', 'permission': 'deny'}, "
+        "{'principal': 'Role:r%1$u', 'operation': 'read', 'resource': 'queue', 'name': 'q'}, "
+        "{'principal': 'User:u%1$u', 'operation': 'assume', 'resource': 'role', 'name': 'r%1$u'}, "
+        "{'principal': 'User:u%1$u', 'operation': 'alter', 'resource': 'scope', 'name': 'team%1$u-'}]}");
+}
+
+static void fill_quotas(struct world *w, unsigned first)
+{
+    call_for_step(w, first, "alterQuota",
+                  "{'user': 'u%u', 'storage_bytes': 1000000, 'produce_bytes_per_s': 1000000}");
+}
+
 /* tests/CMakeLists.txt makes a test of each row. */
 const struct dimension dimensions[] = {
-    {"backlog", 3000, fill_backlog},
-    {"delayed", 10000, fill_delayed},
-    {"unacknowledged", 2000, fill_unacknowledged},
-    {"keys", 5000, fill_keys},
-    {"ids", 10000, fill_ids},
-    {"queues", 150, fill_queues},
-    {"bindings", 300, fill_bindings},
-    {"groups", 500, fill_groups},
-    {"connections", 250, fill_connections},
+    {"backlog", 3000, fill_backlog, .has_users = false},
+    {"delayed", 10000, fill_delayed, .has_users = false},
+    {"unacknowledged", 2000, fill_unacknowledged, .has_users = false},
+    {"keys", 5000, fill_keys, .has_users = false},
+    {"ids", 10000, fill_ids, .has_users = false},
+    {"queues", 150, fill_queues, .has_users = true},
+    {"bindings", 300, fill_bindings, .has_users = false},
+    {"groups", 500, fill_groups, .has_users = false},
+    {"connections", 250, fill_connections, .has_users = false},
+    {"users", 1000, fill_users, .has_users = true},
+    {"acls", 500, fill_acls, .has_users = true},
+    {"quotas", 1000, fill_quotas, .has_users = true},
     {0},
 };

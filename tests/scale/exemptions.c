@@ -9,7 +9,10 @@ enum {
 
 const struct exemption exemptions[] = {
     {"idle scrape", "queues groups", CPU, "monitoring reports every queue and group"},
-    {"restart_leader", "queues bindings groups", CPU | READS | SYNCS, "a start loads every object"},
+    {"restart_leader", "queues bindings groups users acls quotas", CPU | READS | SYNCS,
+     "a start loads every object"},
+    {"quota_create", "queues", CPU,
+     "a new storage quota must find the logs of its user, which have no index"},
     {"restart_leader", "keys ids", CPU | READS,
      "a start loads the journal of snapshots, and replays what follows them"},
     {"kill_leader", "queues", CPU | SYNCS, "each partition that the node led elects a leader"},

@@ -157,7 +157,7 @@ static bool report(const struct run *r)
 static void warm_up(struct world *w)
 {
     for (const struct operation *o = operations; o->name != NULL; o++)
-        if (!o->runs_once)
+        if (!o->runs_once && (!o->needs_users || w->user != NULL))
             o->run(w);
     world_call(w, "purgeQueue", "{'queue': 'q'}");
 }
@@ -189,7 +189,8 @@ static bool select_rows(struct run *r, char **names, int count)
         int found_before = found;
         for (int i = 1; i < count; i++)
             found += strcmp(o->name, names[i]) == 0;
-        if (o == operations || count == 1 || found > found_before)
+        const bool is_possible = !o->needs_users || (r->dimension != NULL && r->dimension->has_users);
+        if (o == operations || (count == 1 && is_possible) || found > found_before)
             r->rows[r->row_count++].operation = o;
         assert_true(r->row_count < OPERATIONS_MAX);
     }
@@ -219,7 +220,7 @@ int main(int argc, char **argv)
     setenv("CMOCKA_TEST_ABORT", "1", 1); /* Outside a test, cmocka would not print a failed assertion. */
     setvbuf(stdout, NULL, _IONBF, 0);
 
-    world_open(&r.world);
+    world_open(&r.world, r.dimension->has_users);
     coverage_reset();
     warm_up(&r.world);
     bool is_covered = coverage_check();

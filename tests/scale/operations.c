@@ -314,7 +314,7 @@ static void native_queue(struct world *w)
 /* The receive starts first, so it is a long poll unless the queue has a backlog. */
 static void sqs_fifo(struct world *w)
 {
-    struct sqs_client receiver = {.cluster = &w->cluster, .index = GATEWAY};
+    struct sqs_client receiver = {.cluster = &w->cluster, .index = GATEWAY, .user = w->user};
     const char *url = "'QueueUrl': 'o.fifo'", *handle = NULL;
     sqs_client_send(&receiver, "ReceiveMessage", "{%s, 'WaitTimeSeconds': 9}", url);
     sim_run_for(w->cluster.sim, 10 * NS_PER_MS);
@@ -514,6 +514,59 @@ static void stream_alter(struct world *w)
     key_put(w);
 }
 
+/* ---- users, ACLs and quotas ---- */
+
+static void user_create(struct world *w)
+{
+    world_call(w, "createUser", "{'name': 'new', " WORLD_CREDENTIALS "}");
+    world_call(w, "getUser", "{'user': 'new'}");
+    world_call(w, "deleteUser", "{'user': 'new'}");
+}
+
+static void acl_create(struct world *w)
+{
+    const char *rule =
+        "{'principal': 'User:" WORLD_USER "', 'operation': 'read', 'resource': 'queue', 'name': 'q'}";
+    world_call(w, "createAcls", FORMAT("{'rules': [%s]}", rule));
+    queue_consume(w);
+    world_call(w, "revokeAcl", rule);
+}
+
+static void role_assign(struct world *w)
+{
+    world_call(w, "assignRole", "{'role': 'viewer', 'user': 'new'}");
+    world_call(w, "unassignRole", "{'role': 'viewer', 'user': 'new'}");
+}
+
+static void access_explain(struct world *w)
+{
+    world_call(w, "explainAccess",
+               "{'user': '" WORLD_USER "', 'operation': 'read', 'resource': 'topic', 'name': 't'}");
+    world_call(w, "listAcls", "{'principal': 'Role:r1'}");
+}
+
+static void quota_alter(struct world *w)
+{
+    world_call(w, "alterQuota", FORMAT("{'default_user': true, 'storage_bytes': 1000%09u}", ++w->serial));
+    world_call(w, "alterQuota",
+               FORMAT("{'user': '" WORLD_USER "', 'produce_bytes_per_s': 1%09u}", w->serial));
+    queue_publish(w);
+}
+
+static void quota_create(struct world *w)
+{
+    world_call(w, "alterQuota", FORMAT("{'user': 'new%u', 'storage_bytes': 1000000}", ++w->serial));
+    world_call(w, "listQuotas", FORMAT("{'user': 'new%u'}", w->serial));
+}
+
+/* A log's first batch and the query both need the table of sizes to be current. */
+static void quota_charge_new_log(struct world *w)
+{
+    world_call(w, "assignOwner", FORMAT("{'user': 'new%u', 'topic': 't'}", ++w->serial));
+    topic_produce(w);
+    world_call(w, "listQuotas", "{'user': '" WORLD_USER "'}");
+}
+
 /* ---- connections and nodes ---- */
 
 static void reconnect(struct world *w, unsigned node)
@@ -536,7 +589,7 @@ static void connect_clients(struct world *w)
     AMQP_CALL(&amqp, CONNECTION_CLOSE, .code = 200);
     amqp_client_close(&amqp);
     nats_client_close(&w->nats);
-    nats_client_open(&w->nats, &w->cluster, GATEWAY, NULL);
+    world_open_nats(w, &w->nats);
 }
 
 static void scrape(struct world *w)
@@ -620,8 +673,9 @@ static void sabotage(struct world *w)
 }
 
 /* clang-format off */
-#define REPEATED(function) {#function, function, false}
-#define ONCE(function)     {#function, function, true}
+#define REPEATED(function) {#function, function, false, false}
+#define ONCE(function)     {#function, function, true, false}
+#define ACCESS(function)   {#function, function, false, true}
 
 const struct operation sabotaged_operation = ONCE(sabotage);
 
@@ -644,6 +698,9 @@ const struct operation operations[] = {
 
     REPEATED(nats_publish), REPEATED(stream_publish), REPEATED(stream_filter), REPEATED(stream_describe),
     REPEATED(stream_alter), REPEATED(key_put), REPEATED(key_get), REPEATED(key_history), REPEATED(key_purge),
+
+    ACCESS(user_create), ACCESS(acl_create), ACCESS(role_assign), ACCESS(access_explain), ACCESS(quota_alter),
+    ACCESS(quota_create), ACCESS(quota_charge_new_log),
 
     REPEATED(connect_clients), REPEATED(scrape), ONCE(elect_queue), ONCE(elect_stream), ONCE(elect_topic),
     ONCE(elect_coordinator), ONCE(elect_controller), ONCE(kill_leader), ONCE(restart_leader),

@@ -13,6 +13,7 @@ struct dimension {
     const char *name;
     unsigned small_size;                                  /* A multiple of FILL_STEP. */
     void (*fill)(struct world *w, unsigned first_number); /* Adds FILL_STEP objects. */
+    bool has_users;                                       /* See world_open. */
 };
 extern const struct dimension dimensions[];
 
@@ -20,6 +21,7 @@ struct operation {
     const char *name;
     void (*run)(struct world *w); /* Checks its own results. */
     bool runs_once;               /* It is not repeated, and not part of the warm-up. */
+    bool needs_users;             /* It runs only beside the dimensions that have users. */
 };
 extern const struct operation operations[];
 /* A deliberate fault that makes every count follow the backlog. */

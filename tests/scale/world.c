@@ -9,6 +9,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/storage/wal/wal_internal.h"
 #include "tests/scale/coverage.h"
+#include "tests/unit/support/protocols/sasl_client.h"
 
 enum { SEED = 1, PERIOD_MS = 60000, POLL_MS = 10, POLLS_MAX = 1000 };
 
@@ -192,13 +193,31 @@ void world_settle(struct world *w, uint64_t ms)
 
 void world_connect(struct world *w, unsigned node)
 {
-    local_nodes_connect(&w->cluster, node, &w->native);
     kafka_client_open(&w->kafka, local_nodes_env(&w->cluster, node), node_kafka_port(w->cluster.nodes[node]));
+    if (w->user == NULL) {
+        local_nodes_connect(&w->cluster, node, &w->native);
+        return;
+    }
+    local_nodes_connect_as(&w->cluster, node, &w->native, w->user);
+    assert_int_equal(kafka_client_login(&w->kafka, w->user, NULL), 0);
 }
 
 void world_open_amqp(struct world *w, struct amqp_client *c, unsigned node)
 {
-    amqp_client_open(c, local_nodes_env(&w->cluster, node), node_amqp_port(w->cluster.nodes[node]), NULL);
+    const struct amqp_client_options login = {.user = WORLD_USER, .password = test_password(WORLD_USER)};
+    amqp_client_connect(c, local_nodes_env(&w->cluster, node), node_amqp_port(w->cluster.nodes[node]), NULL);
+    if (w->user != NULL) { /* PLAIN needs TLS. */
+        sim_run_for(w->cluster.sim, POLL_MS * NS_PER_MS);
+        struct connection *newest =
+            LIST_ITEM(list_last(&w->cluster.nodes[node]->server.connections), struct connection, node);
+        newest->login.is_encrypted = newest->has_received = true;
+    }
+    assert_int_equal(amqp_client_handshake(c, w->user != NULL ? &login : NULL), 0);
+}
+
+void world_open_nats(struct world *w, struct nats_client *c)
+{
+    nats_client_open(c, &w->cluster, GATEWAY, w->user);
 }
 
 static void adjust(struct node_config *config)
@@ -243,16 +262,35 @@ static void create_objects(struct world *w)
     kafka_client_call_text(&w->kafka, KAFKA_API_FIND_COORDINATOR, 2, "key=x key_type=1");
 }
 
-void world_open(struct world *w)
+static void grant_rights(struct world *w)
 {
-    *w = (struct world){.sqs = {.cluster = &w->cluster, .index = GATEWAY}};
+    static const char *const resources[] = {"topic", "group",    "transactional-id",
+                                            "queue", "exchange", "subject"};
+    for (size_t i = 0; i < sizeof resources / sizeof *resources; i++)
+        world_call(w, "createAcls",
+                   FORMAT("{'rules': [{'principal': 'Role:clients', 'operation': 'all', 'resource': '%s', "
+                          "'name': '*'}]}",
+                          resources[i]));
+    world_call(w, "assignRole", "{'role': 'clients', 'user': '" WORLD_USER "'}");
+    world_call(w, "alterQuota",
+               "{'default_user': true, 'storage_bytes': 1000000000000, "
+               "'produce_bytes_per_s': 1000000000, 'fetch_bytes_per_s': 1000000000}");
+}
+
+void world_open(struct world *w, bool has_users)
+{
+    static const char *const users[] = {WORLD_USER, NULL};
+    const char *user = has_users ? WORLD_USER : NULL;
+    *w = (struct world){.sqs = {.cluster = &w->cluster, .index = GATEWAY, .user = user}, .user = user};
     arena_init(&w->arena, 1 << 20);
-    local_nodes_open_simulated(&w->cluster, SEED, LOCAL_NODES_MAX, adjust);
+    local_nodes_open_with_users(&w->cluster, SEED, LOCAL_NODES_MAX, has_users ? users : NULL, adjust);
     sim_run_for(w->cluster.sim, NS_PER_S);
     make_batch(&w->batch, "value", 1, sim_wall_ms(w->cluster.sim));
-    world_connect(w, LEADER);
     local_nodes_connect(&w->cluster, GATEWAY, &w->admin);
-    nats_client_open(&w->nats, &w->cluster, GATEWAY, NULL);
+    if (has_users)
+        grant_rights(w);
+    world_connect(w, LEADER);
+    world_open_nats(w, &w->nats);
     world_open_amqp(w, &w->holder, GATEWAY);
     world_open_amqp(w, &w->amqp, GATEWAY);
     amqp_client_call(&w->amqp, METHOD(CONFIRM_SELECT, .no_wait = false));

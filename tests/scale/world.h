@@ -31,6 +31,12 @@ enum {
     SUCCESSOR, /* Wins the elections. */
 };
 
+#define WORLD_USER "worker"
+/* The member of createUser that spares the node the hashing of a password. */
+#define WORLD_CREDENTIALS                                                                                    \
+    "'credentials': [{'mechanism': 'SCRAM-SHA-256', 'iterations': 4096, 'salt_base64': 'AAAA', "             \
+    "'salted_password_base64': 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA='}]"
+
 enum { FILL_STEP = 50, FORMAT_SIZE = 1024 };
 
 struct world {
@@ -41,6 +47,7 @@ struct world {
     struct amqp_client holder; /* Has the unacknowledged messages. */
     struct nats_client nats;
     struct sqs_client sqs;
+    const char *user; /* WORLD_USER, or NULL without access control. */
     uint8_t topic_id[16];
     struct bytes batch; /* One record. */
     uint64_t published; /* By `amqp`. */
@@ -54,7 +61,9 @@ __attribute__((format(printf, 2, 3))) char *format_into(char out[FORMAT_SIZE], c
 /* Returns true if a list that spaces separate has the word. */
 bool has_word(const char *list, const char *word);
 
-void world_open(struct world *w);
+/* With users, the nodes enforce access control, and every owner has a storage quota. `admin` is then the
+ * super user. The other clients are WORLD_USER, whose role allows everything but the cluster's operations. */
+void world_open(struct world *w, bool has_users);
 /* Runs the cluster for at least `ms`, up to the same phase of its periodic work. */
 void world_settle(struct world *w, uint64_t ms);
 /* Makes a node the leader of a queue or topic, or of the metadata if `name` is NULL. */
@@ -63,6 +72,7 @@ void world_elect_all(struct world *w, unsigned node);
 /* Gives `native` and `kafka` new connections to a node. The old ones must be closed or dead. */
 void world_connect(struct world *w, unsigned node);
 void world_open_amqp(struct world *w, struct amqp_client *c, unsigned node);
+void world_open_nats(struct world *w, struct nats_client *c);
 
 /* These send a request in the form of message_text.h, where $ID is the id of `t` and $BATCH is `batch`. They
  * return the response, which is valid until the next call. `response` may be NULL. */

@@ -832,12 +832,14 @@ static void list_quota(void *data, const struct quota_meta *quota)
         listing->each(listing->data, quota);
 }
 
-int admin_describe_quotas(const struct session *session,
+int admin_describe_quotas(const struct session *session, const struct quota_entity *selected,
                           void (*each)(void *data, const struct quota_meta *quota), void *data)
 {
     struct quota_listing listing = {each, data, NULL};
     int status = authority_check(session, ACL_DESCRIBE_CONFIGS, &listing.delegate);
-    if (status == 0)
+    if (status == 0 && selected != NULL)
+        metadata_each_quota_of(view_metadata(session->service), selected, list_quota, &listing);
+    else if (status == 0)
         metadata_each_quota(view_metadata(session->service), list_quota, &listing);
     delegate_destroy(listing.delegate);
     return status;
@@ -852,12 +854,7 @@ struct own_quotas {
 static void select_own_quota(void *data, const struct quota_meta *quota)
 {
     const struct own_quotas *o = data;
-    const char *user = o->session->user;
-    if (scope_of_account(quota->entity.user) != NULL)
-        user = sessions_account(o->session->sessions, user);
-    if (quota->entity.user_scope == QUOTA_UNUSED ||
-        (quota->entity.user_scope == QUOTA_NAMED && strcmp(quota->entity.user, user) != 0))
-        return;
+    const char *user = quota->entity.user != NULL ? quota->entity.user : o->session->user;
     struct quota_meta own = *quota;
     if (quota != metadata_quota_for(view_metadata(o->session->service), QUOTA_STORAGE, user, ""))
         own.storage_bytes = 0;
@@ -870,7 +867,11 @@ int admin_describe_own_quotas(const struct session *session,
 {
     if (!access_is_ready(session->sessions))
         return ERR_NOT_READY;
-    metadata_each_quota(view_metadata(session->service), select_own_quota,
-                        &(struct own_quotas){session, each, data});
+    const char *account = sessions_account(session->sessions, session->user);
+    const struct quota_entity entities[] = {
+        {QUOTA_DEFAULT, .user = NULL}, {QUOTA_NAMED, .user = session->user}, {QUOTA_NAMED, .user = account}};
+    for (unsigned i = 0; i < (scope_of_account(account) != NULL ? 3u : 2u); i++)
+        metadata_each_quota_of(view_metadata(session->service), &entities[i], select_own_quota,
+                               &(struct own_quotas){session, each, data});
     return 0;
 }

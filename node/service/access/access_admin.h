@@ -130,7 +130,8 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
  * NULL. */
 void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,
                         const char *vhost, const char *queue, const char *user, admin_cb cb);
-int admin_describe_quotas(const struct session *session,
+/* `selected` is NULL for all quotas, or selects as in metadata_each_quota_of. */
+int admin_describe_quotas(const struct session *session, const struct quota_entity *selected,
                           void (*each)(void *data, const struct quota_meta *quota), void *data);
 /* Describes the quotas that name the session's user or the default user, which needs no right. */
 int admin_describe_own_quotas(const struct session *session,

@@ -332,7 +332,7 @@ static void test_calls_need_their_right_on_the_cluster(void **state)
     assert_int_equal(admin_describe_users(&bob, "unknown", ignore_user, NULL), ERR_CLUSTER_DENIED);
     assert_int_equal(create_acls(prepare(&c, 0, "admin"), &right, 1), 0);
     assert_int_equal(admin_describe_users(&bob, "unknown", ignore_user, NULL), ERR_NOT_FOUND);
-    assert_int_equal(admin_describe_quotas(&bob, NULL, NULL), ERR_CLUSTER_DENIED);
+    assert_int_equal(admin_describe_quotas(&bob, NULL, NULL, NULL), ERR_CLUSTER_DENIED);
     assert_int_equal(create_acls(prepare(&c, 0, "bob"), &read_orders, 1), ERR_CLUSTER_DENIED);
     assert_int_equal(alter_user(prepare(&c, 0, "bob"), "bob", USER_ANY, password(4096)), ERR_CLUSTER_DENIED);
     right.operation = ACL_ALTER;

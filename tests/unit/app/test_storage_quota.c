@@ -118,6 +118,42 @@ static void test_usage_survives_elections_and_restarts(void **state)
     f->publishers[2] = (struct test_publisher){0};
 }
 
+static void change(const char *operation, const char *arguments)
+{
+    struct client c;
+    local_nodes_connect(cluster, 0, &c);
+    assert_int_equal(client_run(&c, NULL, operation, "%s", arguments), 0);
+    client_close(&c);
+    router_fixture_run(f, 2000);
+}
+
+static void assert_usage_of_bob(bool has_messages)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        const int64_t bytes = storage_quota_used_bytes(&cluster->nodes[i]->service, "bob");
+        assert_in_range(bytes, has_messages ? NODES * BODY_BYTES : 0, has_messages ? LIMIT_BYTES : 0);
+    }
+}
+
+static void test_usage_follows_owners_quotas_and_deletions(void **state)
+{
+    (void)state;
+    visitor_declare(&f->at[0], "q", "");
+    struct test_publisher *p = open_publisher(0);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), 0);
+    change("assignOwner", "{'queue': 'q', 'user': 'bob'}");
+    assert_usage_of_bob(true);
+    assert_int_equal(used_bytes(1), 0);
+    change("alterQuota", "{'user': 'carol', 'storage_bytes': 1}");
+    change("alterQuota", "{'default_user': true, 'storage_bytes': 0}");
+    assert_usage_of_bob(false);
+    change("alterQuota", "{'user': 'bob', 'storage_bytes': 1000000}");
+    assert_usage_of_bob(true);
+    change("deleteQueue", "{'queue': 'q'}");
+    assert_usage_of_bob(false);
+}
+
 static void test_dead_letters_move_at_the_limit_and_count_for_the_same_owner(void **state)
 {
     const struct queue_meta *dead;
@@ -291,6 +327,7 @@ int main(void)
         TEST(test_checker_detects_ignored_quota),
         TEST(test_transient_queue_counts_once_it_spills),
         TEST(test_usage_survives_elections_and_restarts),
+        TEST(test_usage_follows_owners_quotas_and_deletions),
         TEST(test_restarted_node_learns_size_of_log_without_leader),
         TEST(test_duplicate_is_confirmed_at_the_limit),
         TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),

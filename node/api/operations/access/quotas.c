@@ -49,11 +49,6 @@ static json_t *describe_quota(const struct service *s, const struct quota_meta *
     return item;
 }
 
-static bool is_same_name(const char *a, const char *b)
-{
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
-}
-
 struct listing {
     struct api_page *page;
     const char *user;
@@ -63,13 +58,15 @@ struct listing {
 static void add_quota(void *data, const struct quota_meta *quota)
 {
     const struct listing *l = data;
-    if ((l->user == NULL || is_same_name(l->user, quota->entity.user)) && api_page_includes_next(l->page))
+    if (api_page_includes_next(l->page))
         json_array_append_new(l->page->items, describe_quota(l->service, quota, quota->entity.user));
 }
 
 int api_add_quotas(struct api_call *call, const char *user, struct api_page *page)
 {
-    return admin_describe_quotas(call->session, add_quota, &(struct listing){page, user, call->service});
+    const struct quota_entity selected = {QUOTA_NAMED, .user = user};
+    return admin_describe_quotas(call->session, user != NULL ? &selected : NULL, add_quota,
+                                 &(struct listing){page, user, call->service});
 }
 
 static void add_own_quota(void *data, const struct quota_meta *quota)
@@ -86,7 +83,7 @@ static void list_quotas(struct api_call *call)
     struct api_page page = api_page_start(call);
     const char *user = api_string(call, "user", NULL);
     bool sees_only_own =
-        is_same_name(user, call->session->user) &&
+        user != NULL && strcmp(user, call->session->user) == 0 &&
         !authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
     int status = sees_only_own ? admin_describe_own_quotas(call->session, add_own_quota,
                                                            &(struct listing){&page, user, call->service})
@@ -97,9 +94,7 @@ static void list_quotas(struct api_call *call)
 static void copy_limits(void *data, const struct quota_meta *quota)
 {
     struct quota_meta *wanted = data;
-    const struct quota_entity *a = &wanted->entity, *b = &quota->entity;
-    if (a->user_scope == b->user_scope && a->client_id_scope == b->client_id_scope &&
-        is_same_name(a->user, b->user) && is_same_name(a->client_id, b->client_id)) {
+    if (quota->entity.client_id_scope == wanted->entity.client_id_scope) {
         memcpy(wanted->bytes_per_s, quota->bytes_per_s, sizeof(quota->bytes_per_s));
         wanted->storage_bytes = quota->storage_bytes;
     }
@@ -109,7 +104,8 @@ static void on_altered(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
     const struct quota_meta *stored = call->state;
-    bool is_known = status == 0 && admin_describe_quotas(call->session, copy_limits, call->state) == 0;
+    bool is_known =
+        status == 0 && admin_describe_quotas(call->session, &stored->entity, copy_limits, call->state) == 0;
     api_finish_access(
         req, status,
         json_pack("{so*}", "quota",

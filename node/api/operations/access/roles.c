@@ -90,11 +90,31 @@ static const char *principal_of(struct api_call *call, const char *prefix, const
     return principal;
 }
 
+static void note_rule(void *has_rule, const struct acl *rule)
+{
+    (void)rule;
+    *(bool *)has_rule = true;
+}
+
+/* Fails the call unless the role exists. Only a role without rules needs find_role, which searches all ACLs
+ * for members. */
+static bool check_role(struct api_call *call)
+{
+    const struct acl filter = {
+        ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal_of(call, ACL_ROLE_PREFIX, "role"), NULL,
+        ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
+    bool has_rule = role_is_builtin(api_string(call, "role", NULL));
+    const int status = admin_describe_acls(call->session, &filter, note_rule, &has_rule);
+    if (status != 0)
+        api_fail(call, status, NULL);
+    return status == 0 && (has_rule || find_role(call) != NULL);
+}
+
 static void assign_role(struct api_call *call)
 {
     const struct acl rule =
         acl_membership(principal_of(call, ACL_USER_PREFIX, "user"), api_string(call, "role", NULL));
-    if (find_role(call) != NULL)
+    if (check_role(call))
         admin_create_acls(call->session, api_admin_req(call), &rule, 1, on_changed);
 }
 

@@ -22,6 +22,7 @@ struct access_tables {
     /* The number of quotas that limit a kind of traffic, indexed by the kind, the user scope and the client
      * id scope. A lookup skips the combinations that are not in use. */
     unsigned quota_counts[QUOTA_STORAGE + 1][QUOTA_SCOPES][QUOTA_SCOPES];
+    uint64_t storage_quota_changes;  /* See metadata_storage_quota_changes. */
     struct scope_set limited_scopes; /* Those with a quota, which outlasts their delegation. */
     struct browser_sessions sessions;
     bool has_salt_secret;

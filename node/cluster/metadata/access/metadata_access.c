@@ -227,6 +227,7 @@ void access_tables_put_quota(struct access_tables *t, const struct quota_meta *q
         *count += quota_limit(quota, kind) != 0;
         has_limit = has_limit || quota_limit(quota, kind) != 0;
     }
+    t->storage_quota_changes += (former != NULL && former->storage_bytes != 0) != (quota->storage_bytes != 0);
     if (has_limit) {
         struct quota_meta *copy = quota_copy(quota);
         sorted_set_insert(&t->quotas, entity, compare_entity, copy);
@@ -274,6 +275,11 @@ bool metadata_has_storage_quotas(const struct metadata *m)
     return counts[QUOTA_DEFAULT][QUOTA_UNUSED] + counts[QUOTA_NAMED][QUOTA_UNUSED] > 0;
 }
 
+uint64_t metadata_storage_quota_changes(const struct metadata *m)
+{
+    return m->access->storage_quota_changes;
+}
+
 uint64_t metadata_storage_quota(const struct metadata *m, const char *user)
 {
     const struct quota_meta *quota = user != NULL ? metadata_quota_for(m, QUOTA_STORAGE, user, "") : NULL;
@@ -292,6 +298,20 @@ void metadata_each_quota(const struct metadata *m, void (*each)(void *data, cons
 {
     for (size_t i = 0; i < m->access->quotas.count; i++)
         each(data, m->access->quotas.items[i]);
+}
+
+void metadata_each_quota_of(const struct metadata *m, const struct quota_entity *entity,
+                            void (*each)(void *data, const struct quota_meta *quota), void *data)
+{
+    const struct sorted_set *quotas = &m->access->quotas;
+    for (size_t i = sorted_set_position(quotas, entity, compare_entity); i < quotas->count; i++) {
+        struct quota_meta compared = *(const struct quota_meta *)quotas->items[i];
+        if (entity->client_id_scope == QUOTA_UNUSED)
+            compared.entity.client_id_scope = QUOTA_UNUSED;
+        if (compare_entity(entity, &compared) != 0)
+            return;
+        each(data, quotas->items[i]);
+    }
 }
 
 size_t metadata_quota_count(const struct metadata *m)

@@ -118,6 +118,8 @@ const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota
 const struct quota_meta *metadata_scope_quota(const struct metadata *m, enum quota_kind kind,
                                               const char *user);
 bool metadata_has_storage_quotas(const struct metadata *m);
+/* Counts the storage quotas that were added or removed, since this node has loaded its last snapshot. */
+uint64_t metadata_storage_quota_changes(const struct metadata *m);
 /* Returns the limit on the disk space of the user's topics and queues, or 0 if there is none or `user` is
  * NULL. */
 uint64_t metadata_storage_quota(const struct metadata *m, const char *user);
@@ -127,5 +129,8 @@ size_t metadata_quota_count(const struct metadata *m);
 /* Calls `each` for every quota, in a deterministic order. */
 void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),
                          void *data);
+/* Does so only for the quotas with the user part of `entity`, and with its client id part if it has one. */
+void metadata_each_quota_of(const struct metadata *m, const struct quota_entity *entity,
+                            void (*each)(void *data, const struct quota_meta *quota), void *data);
 
 #endif

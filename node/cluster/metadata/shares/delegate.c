@@ -126,17 +126,27 @@ static void collect_rights(struct delegate *d, const char *roles)
     free(list);
 }
 
+struct scope_search {
+    struct delegate *d;
+    struct access_request request;
+};
+
+/* Only a rule that names a scope can delegate it, so the other scopes need no check. */
+static void collect_scope(void *data, const struct acl *rule)
+{
+    struct scope_search *s = data;
+    struct access_request request = s->request;
+    request.name = rule->name;
+    if (rule->permission == ACL_ALLOW && acl_table_allows(metadata_acls(s->d->m), &request, NULL))
+        scope_set_add(&s->d->scopes, rule->name);
+}
+
 struct delegate *delegate_create(const struct metadata *m, const char *user, const char *roles,
                                  const char *host)
 {
-    const struct sorted_set *all = &acl_table_scopes(metadata_acls(m))->scopes;
     struct delegate d = {.m = m, .user = user};
-    for (size_t i = 0; i < all->count; i++) {
-        const struct scope *s = all->items[i];
-        const struct access_request request = {user, host, ACL_ALTER, ACL_SCOPE, s->name, roles};
-        if (acl_table_allows(metadata_acls(m), &request, NULL))
-            scope_set_add(&d.scopes, s->name);
-    }
+    struct scope_search search = {&d, {user, host, ACL_ALTER, ACL_SCOPE, "", roles}};
+    acl_table_each_of_type(metadata_acls(m), &search.request, collect_scope, &search);
     if (d.scopes.scopes.count == 0)
         return NULL;
     collect_rights(&d, roles);

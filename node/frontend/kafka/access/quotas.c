@@ -108,12 +108,12 @@ static void describe_quota(void *data, const struct quota_meta *quota)
 static int describe(struct description *d)
 {
     struct request *r = d->request;
-    int rv = admin_describe_quotas(request_session(r), count_quota, d);
+    int rv = admin_describe_quotas(request_session(r), NULL, count_quota, d);
     if (rv != 0 || (rv = request_check_output(r)) != 0)
         return rv;
     d->response.entries.items = KAFKA_NEW(&r->arena, describe_client_quotas_response_entry, d->count);
     if (d->response.entries.items != NULL)
-        admin_describe_quotas(request_session(r), describe_quota, d);
+        admin_describe_quotas(request_session(r), NULL, describe_quota, d);
     return r->arena.ran_out ? ERR_TOO_LARGE : 0;
 }
 
