@@ -1,11 +1,25 @@
-/* Implements the arena allocator and its protobuf-c adapter. */
+/* Implements the arena allocator and its protobuf-c adapter.
+ *
+ * AddressSanitizer knows only the blocks, so under it all bytes outside the allocations are poisoned, and a
+ * gap follows each allocation. The gaps of a block lie in extra memory that does not count against the limit,
+ * so an arena accepts the same requests in every build. */
 #include "proto/arena.h"
+#include "proto/util/sanitizer.h"
 #include <stdalign.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { ALIGNMENT = alignof(max_align_t), BLOCK_SIZE = 8 * 1024 };
+
+#if HAS_ADDRESS_SANITIZER
+#include <sanitizer/asan_interface.h>
+enum { SPREAD = 2 }; /* An allocation at offset N of a block is stored at offset N * SPREAD. */
+#else
+#define ASAN_POISON_MEMORY_REGION(address, size)   ((void)(address), (void)(size))
+#define ASAN_UNPOISON_MEMORY_REGION(address, size) ((void)(address), (void)(size))
+enum { SPREAD = 1 };
+#endif
 
 struct arena_block {
     alignas(max_align_t) struct arena_block *next;
@@ -20,6 +34,20 @@ static unsigned char *block_data(struct arena_block *block)
 static unsigned char *block_end(struct arena_block *block)
 {
     return (unsigned char *)block + block->size;
+}
+
+/* Returns the size of a block's memory. A block of one large allocation needs no gap. */
+static size_t stored_size(size_t block_size)
+{
+    return block_size <= BLOCK_SIZE ? block_size * SPREAD : block_size;
+}
+
+/* Makes the entire block the arena's free space. */
+static void use_block(struct arena *a, struct arena_block *block)
+{
+    a->at = block_data(block);
+    a->end = block_end(block);
+    ASAN_POISON_MEMORY_REGION(a->at, stored_size(block->size) - sizeof(*block));
 }
 
 void arena_init(struct arena *a, size_t limit_bytes)
@@ -60,8 +88,7 @@ void arena_reset(struct arena *a)
     kept->next = NULL;
     a->ran_out = false;
     a->allocated_bytes = kept->size;
-    a->at = block_data(kept);
-    a->end = block_end(kept);
+    use_block(a, kept);
 }
 
 /* Adds a block with at least `size` usable bytes. Returns false if the limit is reached or malloc fails. */
@@ -73,7 +100,7 @@ static bool arena_add_block(struct arena *a, size_t size)
 
     size_t needed = sizeof(struct arena_block) + size;
     size_t block_size = needed > BLOCK_SIZE || left < BLOCK_SIZE ? needed : BLOCK_SIZE;
-    struct arena_block *block = malloc(block_size);
+    struct arena_block *block = malloc(stored_size(block_size));
     if (block == NULL)
         return false;
 
@@ -81,8 +108,7 @@ static bool arena_add_block(struct arena *a, size_t size)
     block->size = block_size;
     a->blocks = block;
     a->allocated_bytes += block_size;
-    a->at = block_data(block);
-    a->end = block_end(block);
+    use_block(a, block);
     return true;
 }
 
@@ -96,12 +122,15 @@ void *arena_alloc(struct arena *a, size_t size)
 {
     if (size > SIZE_MAX - ALIGNMENT)
         return arena_fail(a);
-    size = (size + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
-    if (a->at == NULL || size > (size_t)(a->end - a->at))
-        if (!arena_add_block(a, size))
+    size_t aligned_size = (size + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
+    if (a->at == NULL || aligned_size > (size_t)(a->end - a->at))
+        if (!arena_add_block(a, aligned_size))
             return arena_fail(a);
-    void *p = a->at;
-    a->at += size;
+    unsigned char *p = a->at;
+    if (SPREAD > 1 && a->blocks->size <= BLOCK_SIZE)
+        p += (p - block_data(a->blocks)) * (SPREAD - 1);
+    a->at += aligned_size;
+    ASAN_UNPOISON_MEMORY_REGION(p, size);
     return p;
 }
 

@@ -1,10 +1,13 @@
 /* Tests the arena allocator. */
 #include "proto/arena.h"
 #include "proto/schema/client.pb-c.h"
+#include "proto/util/sanitizer.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 enum { LIMIT = 64 * 1024 };
 
@@ -110,6 +113,40 @@ static void test_message_expanding_beyond_limit_is_rejected(void **state)
     free(bomb);
 }
 
+/* Returns true if a child process dies when it writes the byte. */
+static bool write_is_detected(volatile unsigned char *byte)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        close(STDERR_FILENO);
+        *byte = 0;
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return status != 0;
+}
+
+static void test_sanitizer_detects_access_outside_allocations(void **state)
+{
+    (void)state;
+    static const size_t sizes[] = {5, alignof(max_align_t), LIMIT / 4 + 1};
+    struct arena a;
+    if (!HAS_ADDRESS_SANITIZER)
+        skip();
+
+    arena_init(&a, LIMIT);
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        unsigned char *first = arena_alloc(&a, sizes[i]);
+        assert_non_null(arena_alloc(&a, sizes[i]));
+        assert_false(write_is_detected(first + sizes[i] - 1));
+        assert_true(write_is_detected(first + sizes[i]));
+        arena_reset(&a);
+        assert_true(write_is_detected(first));
+    }
+    arena_close(&a);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +156,7 @@ int main(void)
         cmocka_unit_test(test_strndup_returns_terminated_copy),
         cmocka_unit_test(test_protobuf_message_unpacks_into_arena),
         cmocka_unit_test(test_message_expanding_beyond_limit_is_rejected),
+        cmocka_unit_test(test_sanitizer_detects_access_outside_allocations),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
