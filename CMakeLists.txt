@@ -45,6 +45,10 @@ set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 # The build type Dev has no optimization, which halves the time to compile (decision 217).
 set(CMAKE_C_FLAGS_DEV "-O0 -g1")
 set(CMAKE_CXX_FLAGS_DEV "${CMAKE_C_FLAGS_DEV}")
+# The build type Fuzz is for clang's libFuzzer. The simulated environment is not under test, so it gives no coverage.
+file(CONFIGURE OUTPUT uncovered.txt CONTENT "src:*tests/sim/*\nsrc:*tests/unit/*\nsrc:*tests/fuzz/support/cost.c\n")
+set(CMAKE_C_FLAGS_FUZZ "-O1 -g1 -fsanitize-coverage-ignorelist=${CMAKE_BINARY_DIR}/uncovered.txt")
+set(CMAKE_CXX_FLAGS_FUZZ "${CMAKE_C_FLAGS_FUZZ}")
 if(FLOTILLA_SANITIZE)
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})

@@ -6,11 +6,13 @@
  * allocate nothing and are slower by orders of magnitude. */
 #include <errno.h>
 #include <malloc.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/time.h>
 #include <time.h>
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -46,6 +48,7 @@ static const struct {
 static struct {
     atomic_bool is_measuring;
     size_t input_size;
+    _Atomic int64_t start_us;
     _Atomic int64_t heap_bytes, allocations; /* Since the input began. */
     _Atomic int64_t worst_percent[COSTS];
 } meter;
@@ -161,6 +164,20 @@ static int64_t cpu_us(void)
     return (int64_t)t.tv_sec * 1000 * 1000 + t.tv_nsec / 1000;
 }
 
+static void on_cpu_second(int signal)
+{
+    (void)signal;
+    if (meter.is_measuring)
+        check(CPU, cpu_us() - meter.start_us);
+}
+
+/* Ends an endless loop. libFuzzer's own timeout counts wall time, so it also fires on a busy machine. */
+__attribute__((constructor)) static void watch_cpu(void)
+{
+    sigaction(SIGPROF, &(struct sigaction){.sa_handler = on_cpu_second, .sa_flags = SA_RESTART}, NULL);
+    setitimer(ITIMER_PROF, &(struct itimerval){.it_interval.tv_sec = 1, .it_value.tv_sec = 1}, NULL);
+}
+
 __attribute__((destructor)) static void report(void)
 {
     for (enum cost cost = 0; cost < COSTS; cost++)
@@ -170,12 +187,12 @@ __attribute__((destructor)) static void report(void)
 
 int __wrap_LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const int64_t start_us = cpu_us();
+    meter.start_us = cpu_us();
     meter.input_size = size;
     meter.heap_bytes = meter.allocations = 0;
     meter.is_measuring = true;
     int result = __real_LLVMFuzzerTestOneInput(data, size);
     meter.is_measuring = false;
-    check(CPU, cpu_us() - start_us);
+    check(CPU, cpu_us() - meter.start_us);
     return result;
 }

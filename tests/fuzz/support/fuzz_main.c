@@ -1,11 +1,15 @@
 /* Runs a fuzz target without libFuzzer, so it works as an ordinary test with any compiler. It replays every
  * file of a corpus, and then random mutations of these files.
  *
- *     fuzz_batch CORPUS_DIRECTORY [MUTATIONS]        SEED=<number> in the environment replays a run
+ *     fuzz_batch CORPUS [MUTATIONS]        SEED=<number> in the environment replays a run
  *
- * After a crash, the failing input is in the file whose path is printed at startup. To replay it, copy the
- * file into a directory and pass that directory as the corpus. */
+ * The corpus is a file or a directory of files. A file is one input, unless its name ends in ".inputs". Then
+ * each line is one, with the escapes \\, \r, \n and \xHH, and lines that begin with # are comments.
+ *
+ * After a crash, the failing input is in the file whose path is printed at startup. */
 #include "node/base/prng.h"
+#include "proto/util/memory.h"
+#include <ctype.h>
 #include <dirent.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -17,8 +21,9 @@
 #include <unistd.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+__attribute__((weak)) int LLVMFuzzerInitialize(int *argc, char ***argv);
 
-enum { MAX_FILES = 256, MAX_INPUT_SIZE = 256 * 1024, DEFAULT_MUTATIONS = 20000, MAX_CHANGES = 6 };
+enum { MAX_FILES = 2048, MAX_INPUT_SIZE = 256 * 1024, DEFAULT_MUTATIONS = 20000, MAX_CHANGES = 6 };
 
 struct input {
     uint8_t *data;
@@ -36,35 +41,64 @@ static void fail(const char *problem, const char *name)
     exit(2);
 }
 
-static struct input input_load(const char *path)
+static void corpus_add(struct corpus *c, const uint8_t *data, size_t size, const char *path)
 {
-    struct input in = {malloc(MAX_INPUT_SIZE), 0};
-    FILE *file = fopen(path, "rb");
-
-    if (file == NULL || in.data == NULL)
-        fail("cannot read", path);
-    in.size = fread(in.data, 1, MAX_INPUT_SIZE, file);
-    fclose(file);
-    return in;
+    if (c->count == MAX_FILES || size > MAX_INPUT_SIZE)
+        fail("too many or too large inputs in", path);
+    c->files[c->count++] = (struct input){memory_dup(data, size + 1), size};
 }
 
-static void corpus_load(struct corpus *c, const char *directory)
+/* Decodes a line in place, and returns its size. */
+static size_t unescape(char *line, const char *path)
 {
-    DIR *dir = opendir(directory);
+    uint8_t *out = (uint8_t *)line;
+    for (const char *at = line; *at != '\n' && *at != '\0'; at++) {
+        if (*at != '\\')
+            *out++ = (uint8_t)*at;
+        else if (*++at == '\\' || *at == 'r' || *at == 'n')
+            *out++ = *at == 'r' ? '\r' : *at == 'n' ? '\n' : '\\';
+        else if (*at == 'x' && isxdigit(at[1]) && isxdigit(at[2]) && sscanf(at + 1, "%2hhx", out++) == 1)
+            at += 2;
+        else
+            fail("invalid escape in", path);
+    }
+    return (size_t)(out - (uint8_t *)line);
+}
+
+static void corpus_load_file(struct corpus *c, const char *path)
+{
+    static char buffer[MAX_INPUT_SIZE + 1];
+    const char *extension = strrchr(path, '.');
+    FILE *file = fopen(path, "rb");
+
+    if (file == NULL)
+        fail("cannot read", path);
+    if (extension == NULL || strcmp(extension, ".inputs") != 0)
+        corpus_add(c, (uint8_t *)buffer, fread(buffer, 1, MAX_INPUT_SIZE, file), path);
+    else
+        while (fgets(buffer, sizeof(buffer), file) != NULL)
+            if (buffer[0] != '#' && buffer[0] != '\n')
+                corpus_add(c, (uint8_t *)buffer, unescape(buffer, path), path);
+    fclose(file);
+}
+
+static void corpus_load(struct corpus *c, const char *corpus)
+{
+    DIR *dir = opendir(corpus);
     struct dirent *entry;
 
     if (dir == NULL)
-        fail("cannot open", directory);
-    while ((entry = readdir(dir)) != NULL && c->count < MAX_FILES) {
+        corpus_load_file(c, corpus);
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
         char path[1024];
-        if (entry->d_name[0] == '.')
-            continue;
-        snprintf(path, sizeof(path), "%s/%s", directory, entry->d_name);
-        c->files[c->count++] = input_load(path);
+        snprintf(path, sizeof(path), "%s/%s", corpus, entry->d_name);
+        if (entry->d_name[0] != '.')
+            corpus_load_file(c, path);
     }
-    closedir(dir);
+    if (dir != NULL)
+        closedir(dir);
     if (c->count == 0)
-        fail("no corpus files in", directory);
+        fail("no inputs in", corpus);
 }
 
 static void corpus_free(struct corpus *c)
@@ -187,7 +221,7 @@ int main(int argc, char **argv)
     struct prng p;
 
     if (argc < 2)
-        fail("usage", "CORPUS_DIRECTORY [MUTATIONS]");
+        fail("usage", "CORPUS [MUTATIONS]");
     corpus_load(&corpus, argv[1]);
     int crash_fd = mkstemp(crash_path);
     uint8_t *crash = mmap(NULL, MAX_INPUT_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, crash_fd, 0);
@@ -196,6 +230,8 @@ int main(int argc, char **argv)
     printf("SEED=%llu files=%zu mutations=%llu input=%s\n", (unsigned long long)seed, corpus.count,
            (unsigned long long)mutations, crash_path);
     fflush(stdout);
+    if (LLVMFuzzerInitialize != NULL)
+        LLVMFuzzerInitialize(&argc, &argv);
     prng_init(&p, seed);
     run_all(&corpus, &p, mutations, crash, crash_fd);
     munmap(crash, MAX_INPUT_SIZE);

@@ -7,12 +7,7 @@
 #define GOLDEN_DATA_DRIVER_H
 
 #include "tests/unit/support/local_nodes.h"
-
-/* Intercepts the calls of a function. tests/CMakeLists.txt passes each name to the linker. */
-#define WRAP(type, name, ...)                                                                                \
-    type __real_##name(__VA_ARGS__);                                                                         \
-    type __wrap_##name(__VA_ARGS__);                                                                         \
-    type __wrap_##name(__VA_ARGS__)
+#include "tests/unit/support/wrap.h"
 
 extern struct local_nodes nodes;
 
