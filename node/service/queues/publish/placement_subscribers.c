@@ -56,7 +56,8 @@ int attempt_reject_undecided(struct placement_attempt *a)
 int attempt_add_subscribers(struct placement_attempt *a)
 {
     const struct route_result *route = &a->placer->route;
-    for (const struct route_target *t = route->targets; t < route->targets + route->count; t++) {
+    for (size_t i = 0; i < route->count; i++) {
+        const struct route_target *t = &route->targets[i];
         int status = attempt_add_target(a, t);
         if (status != 0 && env_sabotaged(a->placer->router->env, SABOTAGE_SUBSCRIBER_VETOES))
             return status;
