@@ -22,4 +22,5 @@ expect() {
 expect 1 "took .* bytes of heap" <<<h
 expect 1 "took .* allocations" <<<a
 expect 1 "took .* CPU time" <<<c
+expect 1 "took .* CPU time" <<<e # an endless loop
 expect 0 "at most" < <(printf 'h%20000s' '')

@@ -20,5 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         allocate(1);
     while (waste == 'c' && clock() < CLOCKS_PER_SEC / 2 * CONTROL_SLOWDOWN)
         ;
+    while (waste == 'e')
+        (void)clock();
     return 0;
 }
