@@ -3,7 +3,6 @@
 # docs/reference/configuration.md) and from flags.
 # With the argument `dev`, it runs `flotilla dev` instead, which has no TLS and no logins (docs/how-to/develop.md).
 set -euo pipefail
-ulimit -S -c 0 # A core dump would contain keys and records.
 
 # A container that sees a network card or a bridge shares the host's network.
 uses_host_network() { compgen -G '/sys/class/net/*/device' >/dev/null || compgen -G '/sys/class/net/*/bridge' >/dev/null; }

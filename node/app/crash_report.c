@@ -6,11 +6,14 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <execinfo.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -56,7 +59,7 @@ static const struct report harmless_signals[] = {
     {0, false, "flotillad: ignored a real-time signal, which has no meaning for a node\n"},
 };
 
-static atomic_bool is_exit_expected;
+static atomic_bool is_exit_expected, may_dump_core;
 
 /* Returns the signal's entry, or else the last one. */
 static const struct report *find_report(const struct report *r, int number)
@@ -89,10 +92,19 @@ static bool print_with_version(const char *message)
     return print(line, LOG_FATAL_WAIT_MS);
 }
 
+/* Unlike RLIMIT_CORE, this also stops a dump to a program such as apport. It comes only at the end, because
+ * it locks the user's own profilers, debuggers and monitors out of the process. */
+static void prevent_core_dump(void)
+{
+    if (!may_dump_core)
+        prctl(PR_SET_DUMPABLE, 0);
+}
+
 /* The default action is restored only after the report, or a fault on a second thread could cut it off. */
 static void on_fatal_signal(int number)
 {
     const struct report *r = find_report(fatal_signals, number);
+    prevent_core_dump(); /* The report itself may crash. */
     /* Code that is shared with the client library aborts without a message if an allocation fails. */
     if (number == SIGABRT && errno == ENOMEM)
         print("flotillad: out of memory\n", LOG_FATAL_WAIT_MS);
@@ -127,6 +139,7 @@ static void on_process_exit(int status, void *data)
     (void)data;
     if (is_exit_expected)
         return;
+    prevent_core_dump();
     log_output_fatal("flotillad %s has crashed with a call of exit(%d):\n", version_text, status);
     print_trace();
     /* The library's status could be mistaken for a clean stop or a configuration error. */
@@ -192,6 +205,23 @@ void crash_report_install(void)
 void crash_report_expect_exit(void)
 {
     is_exit_expected = true;
+}
+
+/* The kernel can also end the process without a handler, for example for a forbidden system call. If it then
+ * ignores the limit, the empty filter leaves no memory in the dump (core(5)). */
+void crash_report_allow_core_dumps(bool is_allowed)
+{
+    may_dump_core = is_allowed;
+    if (is_allowed)
+        return;
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_CORE, &limit) == 0)
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0, limit.rlim_max});
+    int fd = open("/proc/self/coredump_filter", O_WRONLY | O_CLOEXEC);
+    if (fd < 0 || write(fd, "0", 1) != 1)
+        prevent_core_dump();
+    if (fd >= 0)
+        close(fd);
 }
 
 struct thread_call {

@@ -478,6 +478,7 @@ static int run_command(int argc, char **argv)
         log_output_fatal("flotillad: %s\n", error_describe(&error));
         return EXIT_CONFIGURATION;
     }
+    crash_report_allow_core_dumps(config.security.allow_core_dumps);
     config.console = console_files;
     if (config.help)
         config_print_help(STDOUT_FILENO);

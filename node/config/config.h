@@ -71,6 +71,7 @@ enum syslog_format { SYSLOG_RFC3164, SYSLOG_RFC5424 };
 /* The security settings. A text is empty if it is not set. */
 struct security_config {
     bool insecure;
+    bool allow_core_dumps;
     /* If one of these is false, config_complete replaces "off" with the value that the other settings imply.
      */
     bool peer_security_is_set, access_control_is_set;

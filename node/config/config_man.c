@@ -49,7 +49,7 @@ static const char tail[] =
     ".TP\nSIGTERM, SIGINT\nTransfer leadership to the other nodes, then stop. A second signal exits "
     "immediately.\n"
     ".TP\nSIGHUP\nReload the TLS files now, instead of within 5 s. Settings are not reloaded.\n"
-    ".TP\nSIGQUIT\nLog a stack trace, and exit with a core dump.\n"
+    ".TP\nSIGQUIT\nLog a stack trace, and exit. A core dump requires allow-core-dumps.\n"
     ".TP\nSIGXFSZ\nA write has exceeded the limit on file sizes. The node behaves as on a full disk.\n"
     ".TP\nSIGUSR1, SIGUSR2, SIGXCPU\nLog the signal, and continue.\n"
     ".SH EXIT STATUS\n"

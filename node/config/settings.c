@@ -179,6 +179,9 @@ static const struct setting table[] = {
      SYSLOG_DEFAULT_SOCKET, "Unix datagram socket of the syslog daemon that gets the audit log."},
     {"audit-syslog-format", SETTING_CHOICE, CHOICE(security.audit_syslog_format, syslog_format_names), 0, 0,
      "rfc3164", NULL, "Header of the audit log's syslog messages. journald understands only rfc3164."},
+    {"allow-core-dumps", SETTING_SWITCH, FIELD(security.allow_core_dumps), 0, 1, "false", NULL,
+     "Whether a crash may leave a core dump, if ulimit -c permits one. A dump contains keys, passwords and "
+     "messages, so set this only to debug."},
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
     {"disks-encrypted", SETTING_SWITCH, FIELD(disks_encrypted), 0, 1, "false", NULL,

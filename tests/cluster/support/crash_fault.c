@@ -1,8 +1,9 @@
 /* An LD_PRELOAD library that makes a node fail inside a library call. $CRASH_FAULT is "HOW CALL".
  *
- * HOW is overflow (of the stack), exit, or malloc (which fails, followed by abort). CALL is fdatasync or
- * accept4 on any thread but the main one, or listen. */
+ * HOW is overflow (of the stack), exit, unhandled (a fault that no handler sees), or malloc (which fails,
+ * followed by abort). CALL is fdatasync or accept4 on any thread but the main one, or listen. */
 #include <dlfcn.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,6 +28,9 @@ static void *pass(const char *call)
             huge = recurse(0);
         } else if (strstr(fault, "exit") != NULL) {
             exit(0);
+        } else if (strstr(fault, "unhandled") != NULL) {
+            signal(SIGSEGV, SIG_DFL);
+            raise(SIGSEGV);
         }
         allocated = malloc(huge);
         abort();
