@@ -78,6 +78,19 @@ static bool denies_binding(void *search, const struct binding_meta *b, const Flo
     return denies(search, ACL_EXCHANGE, b->source);
 }
 
+static bool denies_a_binding(struct denial_search *d, const struct queue_meta *q)
+{
+    const char *kind = d->rules == RULES_OF_SCOPE    ? d->scope->account
+                       : d->rules == RULES_OF_AUTHOR ? "author"
+                                                     : "author's scopes";
+    const struct binding_check cached = binding_check_find(d->service, q, d->author, kind);
+    if (cached.is_known)
+        return cached.is_denied;
+    const bool is_denied = queue_find_binding(q, denies_binding, d) != NULL;
+    binding_check_store(&cached, is_denied);
+    return is_denied;
+}
+
 /* A rule for a queue's topic or for one of its exchanges covers the queue. */
 static bool denies_source(struct denial_search d, const struct forwarding *f)
 {
@@ -93,8 +106,7 @@ static bool denies_source(struct denial_search d, const struct forwarding *f)
             : NULL;
     const char *exchange = q->settings.subscription_of;
     return denies(&d, ACL_QUEUE, q->name) || (topic != NULL && denies(&d, ACL_TOPIC, topic->name)) ||
-           (exchange != NULL && denies(&d, ACL_EXCHANGE, exchange)) ||
-           queue_find_binding(q, denies_binding, &d) != NULL;
+           (exchange != NULL && denies(&d, ACL_EXCHANGE, exchange)) || denies_a_binding(&d, q);
 }
 
 static bool is_denied_to_scope(struct service *s, const struct scope *scope, const struct forwarding *f)

@@ -15,6 +15,7 @@
 #include <string.h>
 
 enum { UNCACHED_BINDINGS_MAX = 8, OWNER_PREFIX_SIZE = sizeof TEMPORARY_TOPIC_PREFIX + 16 };
+#define DENIED_BIT UINT64_C(2)
 
 static uint64_t digest_of(const void *data, size_t size)
 {
@@ -122,16 +123,29 @@ static bool is_denied_binding(void *data, const struct binding_meta *b, const Fl
     return !authorize_permits(c->session, ACL_READ, ACL_EXCHANGE, scoped);
 }
 
-/* Returns a digest of everything on which the check of the bindings depends. */
-static uint64_t check_key(const struct session *session, const struct queue_meta *q)
+/* The key is a digest of everything on which the result depends. Its lowest bit is 1, and the entry's next
+ * bit holds the result. */
+struct binding_check binding_check_find(struct service *s, const struct queue_meta *q,
+                                        const struct session *reader, const char *kind)
 {
-    char host[SESSION_PEER_SIZE], text[sizeof *session + USER_NAME_MAX];
-    authorize_host(session, host);
-    snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %s\n%s\n%s\n%s",
-             rpc_session(session->service->rpc),
-             metadata_access_version(cluster_metadata(session->service->cluster)), q->id, q->bound, host,
-             session->roles, session->user, q->user != NULL ? q->user : "");
-    return digest_of(text, strlen(text));
+    char host[SESSION_PEER_SIZE] = "", text[sizeof *reader + 2 * USER_NAME_MAX];
+    if (q->binding_count <= UNCACHED_BINDINGS_MAX)
+        return (struct binding_check){0};
+    if (reader != NULL)
+        authorize_host(reader, host);
+    snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %zx %s\n%s\n%s\n%s\n%s",
+             rpc_session(s->rpc), metadata_access_version(cluster_metadata(s->cluster)), q->id, q->bound,
+             (size_t)q->binding_count, kind, host, reader != NULL ? reader->roles : "",
+             reader != NULL ? reader->user : "", q->user != NULL ? q->user : "");
+    const uint64_t digest = digest_of(text, strlen(text)), key = digest << 2 | 1;
+    uint64_t *entry = &s->binding_checks[digest % (sizeof s->binding_checks / sizeof key)];
+    return (struct binding_check){(*entry & ~DENIED_BIT) == key, (*entry & DENIED_BIT) != 0, key, entry};
+}
+
+void binding_check_store(const struct binding_check *check, bool is_denied)
+{
+    if (check->entry != NULL)
+        *check->entry = check->key | (is_denied ? DENIED_BIT : 0);
 }
 
 /* Returns the name of a topic or an exchange that keeps the session from reading the queue, or NULL. */
@@ -148,14 +162,12 @@ static const char *find_denied_source(const struct session *session, const struc
                                           ? !authorize_permits(session, ACL_READ, ACL_TOPIC, topic)
                                           : authorize_forbids(session, ACL_READ, ACL_TOPIC, topic)))
         return topic;
-    /* Each poll comes here, and must not visit thousands of bindings. */
-    uint64_t key = q->binding_count > UNCACHED_BINDINGS_MAX ? check_key(session, q) : 0;
-    uint64_t *cached = &s->checked_sources[key % (sizeof s->checked_sources / sizeof key)];
-    if (key != 0 && *cached == key)
+    const struct binding_check cached = binding_check_find(s, q, session, "reader");
+    if (cached.is_known)
         return NULL;
     const struct binding_meta *denied = queue_find_binding(q, is_denied_binding, &check);
-    if (key != 0 && denied == NULL && !check.depends_on_connection)
-        *cached = key;
+    if (denied == NULL && !check.depends_on_connection)
+        binding_check_store(&cached, false);
     return denied != NULL ? denied->source : NULL;
 }
 

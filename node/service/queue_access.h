@@ -28,6 +28,19 @@ bool queue_shows_message_texts(const struct session *session, const struct queue
 /* Applies only the ACLs, for a session that stands for all connections of its user. */
 bool queue_permits_user(const struct session *session, enum acl_operation operation,
                         const struct queue_meta *q);
+
+/* A cached check of all sources of a queue's bindings against the ACLs. Such a check precedes each poll and
+ * each dead letter, which must not visit thousands of bindings. */
+struct binding_check {
+    bool is_known, is_denied; /* The second is valid only with the first. */
+    uint64_t key, *entry;
+};
+/* `kind` names the check and whatever it depends on besides the queue, the ACLs and `reader`, which may be
+ * NULL. If the result is not known, the caller computes and stores it in the same event. */
+struct binding_check binding_check_find(struct service *s, const struct queue_meta *q,
+                                        const struct session *reader, const char *kind);
+void binding_check_store(const struct binding_check *check, bool is_denied);
+
 enum { SOURCE_DENIAL_SIZE = QUEUE_NAME_MAX + 80 };
 /* Returns a clause to append to the denial of `read`, which is empty unless a source is its only cause. `q`
  * may be NULL. */

@@ -85,7 +85,7 @@ struct service {
         struct id_lists by_topic;
         uint64_t version, access_version;
     } topic_watches;               /* See discovery/topic_watch.h. */
-    uint64_t checked_sources[512]; /* A cache of queue_access.c. */
+    uint64_t binding_checks[512]; /* A cache of queue_access.c. */
     struct {
         uint64_t count;
         struct metric metric;

@@ -104,11 +104,18 @@ static bool uses_inbox(enum acl_operation operation, enum acl_resource resource,
            authorize_is_inbox(name);
 }
 
+/* `scoped` comes from acl_scoped_name. */
+static bool is_internal_queue(const char *scoped)
+{
+    const char *end_of_vhost = scoped[0] == '@' ? strchr(scoped, '/') : NULL;
+    const char *name = end_of_vhost != NULL ? end_of_vhost + 1 : scoped;
+    return strncmp(name, INTERNAL_QUEUE_PREFIX, strlen(INTERNAL_QUEUE_PREFIX)) == 0;
+}
+
 static bool needs_super_user(const struct access_request *r)
 {
     if (r->resource == ACL_QUEUE)
-        return r->operation != ACL_DESCRIBE &&
-               strncmp(r->name, INTERNAL_QUEUE_PREFIX, strlen(INTERNAL_QUEUE_PREFIX)) == 0;
+        return r->operation != ACL_DESCRIBE && is_internal_queue(r->name);
     return r->resource == ACL_TOPIC && r->operation != ACL_DESCRIBE && r->operation != ACL_DESCRIBE_CONFIGS &&
            topic_name_is_internal(r->name);
 }

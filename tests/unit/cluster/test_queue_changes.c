@@ -309,7 +309,7 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
 static void test_snapshot_restores_group_settings(void **state)
 {
     f = *state;
-    cluster_alter_group(cluster_of(f, 1), &o.op, "g", 0, &(struct queue_setting){"name", "value"}, 1,
+    cluster_alter_group(cluster_of(f, 1), &o.op, "g", &(struct queue_setting){"name", "value"}, 1,
                         on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_string_equal(metadata_group_setting(cluster_metadata(cluster_of(f, 3)), "g", "name"), "value");

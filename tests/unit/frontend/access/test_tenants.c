@@ -1,5 +1,6 @@
 /* Tests that what one user stores neither crowds out others, nor outranks an administrator, nor reveals
  * content. tests/hostile draws such definitions at random. */
+#include "node/service/queue_access.h"
 #include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/pace.h"
@@ -321,6 +322,21 @@ static void test_sources_of_a_policy_are_charged_and_paced(void **state)
     assert_in_range(pace_peak_cost(env), QUEUES * GLOB_BYTES * 4, 4 * PACE_ITERATION_COST);
 }
 
+static void test_internal_queues_of_every_virtual_host_are_closed(void **state)
+{
+    static const char *const vhosts[] = {"/", "team"};
+    (void)state;
+    MUST(&node.admin, "putVhost", "{'vhost': 'team'}");
+    access_node_add_rule(&node, alice_may(ACL_ALL, ACL_QUEUE, ACL_WILDCARD));
+    struct session session;
+    session_init_delegated(&session, &node.cluster.nodes[0]->server.service->sessions, "alice", "",
+                           "127.0.0.1:1");
+    for (size_t i = 0; i < COUNT_OF(vhosts); i++) {
+        assert_true(permits_in_vhost(&session, ACL_READ, ACL_QUEUE, vhosts[i], "q"));
+        assert_false(permits_in_vhost(&session, ACL_READ, ACL_QUEUE, vhosts[i], INTERNAL_QUEUE_PREFIX "q"));
+    }
+}
+
 /* ---- references ---- */
 
 /* Every kind of object has one with the name "secret", on which she has no right. */
@@ -484,6 +500,7 @@ int main(void)
         TEST(test_policy_of_a_queue_does_not_veto_an_administrator),
         TEST(test_export_that_omits_something_fails),
         TEST(test_sources_of_a_policy_are_charged_and_paced),
+        TEST(test_internal_queues_of_every_virtual_host_are_closed),
         TEST(test_setting_that_names_an_object_needs_a_right_on_it),
         TEST(test_contract_needs_the_right_to_read_its_subject),
         TEST(test_contract_from_a_policy_does_not_describe_a_foreign_schema),

@@ -392,16 +392,16 @@ static void test_export_stored_sections_cannot_override_headers(void **state)
     assert_has(text, "@data(117) b\"edited\"");
 }
 
+static void test_property_that_jms_takes_for_the_user_is_omitted(void **state)
+{
+    (void)state;
+    const char *text = exported(RECORD("x", H("JMSXUserID", "root"), H("other", "kept")));
+    assert_null(strstr(text, "root"));
+    assert_has(text, "kept");
+}
+
 int main(void)
 {
-    static void test_property_that_jms_takes_for_the_user_is_omitted(void **state)
-    {
-        (void)state;
-        const char *text = exported(RECORD("x", H("JMSXUserID", "root"), H("other", "kept")));
-        assert_null(strstr(text, "root"));
-        assert_has(text, "kept");
-    }
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_message_with_every_field_survives_round_trip),

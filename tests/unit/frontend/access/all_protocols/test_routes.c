@@ -182,6 +182,10 @@ static void test_denial_of_a_team_stops_what_others_have_defined_for_it(void **s
                          (struct acl){ACL_QUEUE, ACL_LITERAL, "*", "User:*", "*", ACL_READ, ACL_ALLOW});
     open_path(0, &hook);
     run(&readers[1], "!" MAKE("own#", "") "!" BIND("amq.topic", "own#"));
+    for (int i = 0; i < 20; i++) /* The check of so many bindings is cached. */
+        assert_int_equal(client_run(&node.admin, NULL, "bind",
+                                    "{'exchange':'amq.direct','destination':'own1','routing_key':'%d'}", i),
+                         0);
     run(&readers[2],
         "!" MAKE("own#", "") "!" MAKE("first", "'topic':'src','ttl':'1ms','dead-letter-queue':'own#'"));
     run(&readers[3], "!" MAKE("own#", "") "!bind {'exchange':'news','destination':'own#'};");
