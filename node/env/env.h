@@ -138,8 +138,8 @@ uint64_t env_sync_count(struct env *env, enum env_sync_kind kind);
 /* Allocates zero-filled space for the range and extends the file size (fallocate). On ERR_NO_SPACE the file
  * is unchanged. */
 int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size);
-/* Frees the disk space of a range whose content is no longer needed, if the file system supports holes. The
- * size of the file does not change. */
+/* Frees the disk space of a range whose content is no longer needed, or fills it with zeros if the file
+ * system has no holes. The size of the file does not change. */
 void env_file_discard(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_truncate(struct env_file *file, uint64_t size);
 int env_file_size(struct env_file *file, uint64_t *size);

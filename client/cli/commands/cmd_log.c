@@ -304,7 +304,8 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         return;
     }
     printf("  @%-10" PRIu64 " frame %-6" PRIu64, r->position, r->frame);
-    if (r->type != INSPECT_JOURNAL_WAL && r->type != INSPECT_JOURNAL_CORRUPTION_TIME)
+    if (r->type != INSPECT_JOURNAL_WAL && r->type != INSPECT_JOURNAL_CORRUPTION_TIME &&
+        r->type != INSPECT_JOURNAL_ERASURE_TIME)
         printf(" group %-6" PRIu64, r->raft_group_id);
     printf(" %s", inspect_journal_type_name(r->type));
     switch (r->type) {
@@ -356,6 +357,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
     case INSPECT_JOURNAL_CUT:
     case INSPECT_JOURNAL_HOLDING:
     case INSPECT_JOURNAL_CORRUPTION_TIME:
+    case INSPECT_JOURNAL_ERASURE_TIME:
     case INSPECT_JOURNAL_DELETE:
         break;
     }

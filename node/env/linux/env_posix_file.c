@@ -2,6 +2,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/linux/env_posix.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -198,7 +199,16 @@ static int file_allocate(struct env_file *file, uint64_t position, uint64_t size
 
 static void file_discard(struct env_file *file, uint64_t position, uint64_t size)
 {
-    (void)fallocate(fd_of(file), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)position, (off_t)size);
+    static const unsigned char zeros[64 * 1024];
+    struct stat status;
+    if (fallocate(fd_of(file), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)position, (off_t)size) ==
+            0 ||
+        fstat(fd_of(file), &status) != 0)
+        return;
+
+    const uint64_t end = min_u64(position + size, (uint64_t)status.st_size);
+    for (ssize_t n = 1; position < end && n > 0; position += (uint64_t)n)
+        n = pwrite(fd_of(file), zeros, (size_t)min_u64(end - position, sizeof(zeros)), (off_t)position);
 }
 
 static unsigned file_permissions(struct env_file *file)

@@ -80,6 +80,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_CUT = 15,
     INSPECT_JOURNAL_CORRUPTION_TIME = 16,
     INSPECT_JOURNAL_HOLDING = 17,
+    INSPECT_JOURNAL_ERASURE_TIME = 18,
 };
 
 struct inspect_journal_record {

@@ -45,6 +45,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "corruption_time";
     case INSPECT_JOURNAL_HOLDING:
         return "holding";
+    case INSPECT_JOURNAL_ERASURE_TIME:
+        return "erasure_time";
     }
     return "unknown";
 }

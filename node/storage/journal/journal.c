@@ -107,6 +107,15 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
     bytes_close(&frame);
 }
 
+static void encode_time(struct bytes *body, enum journal_record_type type, int64_t time_ms)
+{
+    unsigned char payload[8];
+
+    store_be64(payload, (uint64_t)time_ms);
+    if (time_ms != 0)
+        journal_record_encode(body, type, 0, payload, sizeof(payload));
+}
+
 /* Encodes the entire state, which already includes the records of this flush. If that takes several frames,
  * an empty frame is added at the end. Recovery discards an invalid last frame as a torn tail, so the last
  * frame must not hold state that is already durable. */
@@ -120,11 +129,8 @@ static void journal_encode_file(struct journal *j)
     journal_header_encode(&j->flush.image,
                           (struct journal_header){j->next_frame_number, j->options.owner, j->id});
     j->flush.frames = 0;
-    if (j->corruption_ms != 0) {
-        unsigned char time[8];
-        store_be64(time, (uint64_t)j->corruption_ms);
-        journal_record_encode(&body, JOURNAL_CORRUPTION_TIME, 0, time, sizeof(time));
-    }
+    encode_time(&body, JOURNAL_CORRUPTION_TIME, j->corruption_ms);
+    encode_time(&body, JOURNAL_ERASURE_TIME, j->erased_ms);
     if (j->scrub.index != 0) {
         unsigned char index[8];
         store_be64(index, j->scrub.index);
@@ -255,6 +261,7 @@ static void journal_flush_succeeded(struct journal *j)
     j->next_frame_number += j->flush.frames;
     if (j->flush.compacts) {
         j->outdated = false;
+        j->rewritten_sequence = j->flush.sequence;
         j->position = j->flush.image.size;
         j->last_page.size = 0;
         j->compact_after = 0;
@@ -437,6 +444,18 @@ void journal_rewrite(struct journal *j, uint64_t raft_group_id)
     journal_get(j, raft_group_id, &state);
     /* A flush needs a record, so this one repeats the present state. */
     j->rewrite_sequence = journal_put_hard_state(j, raft_group_id, state.term, state.vote);
+}
+
+uint64_t journal_erase(struct journal *j)
+{
+    journal_put_erased_ms_lazy(j, j->erased_ms); /* A flush needs a record. */
+    journal_flush_now(j);
+    return j->rewrite_sequence = j->sequence;
+}
+
+bool journal_is_rewritten(const struct journal *j, uint64_t sequence)
+{
+    return j->rewritten_sequence >= sequence;
 }
 
 uint64_t journal_durable(const struct journal *j)

@@ -69,6 +69,7 @@ static bool journal_record_is_known(const struct journal_record *record)
     case JOURNAL_INCARNATION:
     case JOURNAL_SCRUB:
     case JOURNAL_CORRUPTION_TIME:
+    case JOURNAL_ERASURE_TIME:
         return size == 8;
     case JOURNAL_HARD_STATE:
     case JOURNAL_FETCHED:

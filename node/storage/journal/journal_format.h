@@ -43,6 +43,7 @@ enum journal_record_type {
     JOURNAL_CUT = 15,   /* Payload: the fields of struct journal_cut. */
     JOURNAL_CORRUPTION_TIME = 16, /* Payload: milliseconds since 1970. It has no group. */
     JOURNAL_HOLDING = 17,         /* Payload: the fields of struct journal_holding, as u64. */
+    JOURNAL_ERASURE_TIME = 18,    /* Payload: milliseconds since 1970. It has no group. */
 };
 enum {
     JOURNAL_MUST_SKIP = 0x100,

@@ -54,13 +54,14 @@ struct journal {
     struct id_map groups_by_id;
     struct journal_wal wal;
     struct journal_scrub scrub;
-    int64_t corruption_ms;
+    int64_t corruption_ms, erased_ms;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
     uint64_t compact_after;
     /* True if the next flush must write new files, because they name another owner or may differ. */
     bool outdated;
-    uint64_t rewrite_sequence; /* The flush of this record writes new files too; see journal_rewrite. */
+    uint64_t rewrite_sequence;   /* The flush of this record writes new files too; see journal_rewrite. */
+    uint64_t rewritten_sequence; /* The last one that a flush has written to new files. */
 
     uint64_t sequence;
     uint64_t durable;

@@ -251,6 +251,11 @@ void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms)
     (void)journal_put_numbers(j, JOURNAL_CORRUPTION_TIME, 0, (uint64_t)time_ms, 0, 8, true);
 }
 
+void journal_put_erased_ms_lazy(struct journal *j, int64_t time_ms)
+{
+    (void)journal_put_numbers(j, JOURNAL_ERASURE_TIME, 0, (uint64_t)time_ms, 0, 8, true);
+}
+
 void journal_put_scrub_lazy(struct journal *j, struct journal_scrub scrub)
 {
     (void)journal_put_numbers(j, JOURNAL_SCRUB, scrub.raft_group_id, scrub.index, 0, 8, true);

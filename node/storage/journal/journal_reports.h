@@ -27,4 +27,12 @@ void journal_put_holding(struct journal *j, uint64_t raft_group_id, struct journ
 int64_t journal_get_corruption_ms(const struct journal *j);
 void journal_put_corruption_ms_lazy(struct journal *j, int64_t time_ms);
 
+/* The wall-clock time before which all deleted data has left the node's files (cleaner/eraser.h), or 0. */
+int64_t journal_get_erased_ms(const struct journal *j);
+void journal_put_erased_ms_lazy(struct journal *j, int64_t time_ms);
+/* Makes a flush write new files, which lack all obsolete records. Returns the sequence for
+ * journal_is_rewritten. A full disk cancels the request. */
+uint64_t journal_erase(struct journal *j);
+bool journal_is_rewritten(const struct journal *j, uint64_t sequence);
+
 #endif

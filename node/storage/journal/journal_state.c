@@ -54,7 +54,7 @@ static void journal_set_snapshot(struct journal *j, struct journal_entry *e, con
 void journal_apply(struct journal *j, const struct journal_record *record)
 {
     bool has_group = record->type != JOURNAL_WAL && record->type != JOURNAL_SCRUB &&
-                     record->type != JOURNAL_CORRUPTION_TIME;
+                     record->type != JOURNAL_CORRUPTION_TIME && record->type != JOURNAL_ERASURE_TIME;
     struct journal_entry *e = has_group ? journal_entry(j, record->raft_group_id) : NULL;
 
     switch (record->type) {
@@ -116,6 +116,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         break;
     case JOURNAL_CORRUPTION_TIME:
         j->corruption_ms = (int64_t)record->numbers[0];
+        break;
+    case JOURNAL_ERASURE_TIME:
+        j->erased_ms = (int64_t)record->numbers[0];
         break;
     case JOURNAL_DELETE:
         journal_drop(j, e);
@@ -224,12 +227,17 @@ void journal_free_state(struct journal *j)
     id_map_close(&j->groups_by_id);
     j->wal = (struct journal_wal){0};
     j->scrub = (struct journal_scrub){0};
-    j->corruption_ms = 0;
+    j->corruption_ms = j->erased_ms = 0;
 }
 
 int64_t journal_get_corruption_ms(const struct journal *j)
 {
     return j->corruption_ms;
+}
+
+int64_t journal_get_erased_ms(const struct journal *j)
+{
+    return j->erased_ms;
 }
 
 struct journal_scrub journal_get_scrub(const struct journal *j)

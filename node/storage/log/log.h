@@ -35,7 +35,8 @@ struct flusher;
 struct log_cache;
 struct wal;
 
-/* A START command rolls a segment without records only if it is at least this large. */
+/* A START command rolls a segment without records only if it is at least this large, or if the command
+ * advances the log start offset. */
 enum { LOG_ROLL_MIN_BYTES = 64 * 1024 };
 
 /* ---- flusher (one per node) ---- */

@@ -49,11 +49,13 @@ static bool log_batch_deletes_all(const struct log *log, const struct segment *s
 {
     struct batch_control control;
 
-    return batch->size == BATCH_COMMAND_SIZE &&
-           (s->end.offset > s->header.base_offset || s->end.position >= LOG_ROLL_MIN_BYTES) &&
-           batch_control_decode(batch->data, batch->size, &control) == 0 &&
-           (control.type == BATCH_CONTROL_START || control.type == BATCH_CONTROL_EVICT) &&
-           control.offset >= log->end.offset;
+    if (batch->size != BATCH_COMMAND_SIZE || batch_control_decode(batch->data, batch->size, &control) != 0 ||
+        (control.type != BATCH_CONTROL_START && control.type != BATCH_CONTROL_EVICT) ||
+        control.offset < log->end.offset)
+        return false;
+    /* The state entries of a segment without records can quote the records that the command deletes. */
+    return s->end.offset > s->header.base_offset || s->end.position >= LOG_ROLL_MIN_BYTES ||
+           (control.type == BATCH_CONTROL_START && control.offset > log->start_offset);
 }
 
 /* Returns true if the batch orders the compaction of records in the segment. Only sealed segments can be

@@ -66,6 +66,7 @@ struct log_holes {
     struct log_patch *patch; /* The running attempt, or NULL. */
     struct env_timer timer;  /* Starts the next. */
     uint64_t attempted_index;
+    uint64_t patch_count;
     bool awaits_close;           /* No further attempt starts, because the log must be opened again. */
     bool is_reading_behind;      /* See log_read_behind. */
     struct behind_cursor behind; /* Where the last such read has ended. Its index is 0 before the first. */

@@ -158,6 +158,7 @@ static void succeed(struct log_patch *p)
     struct log *log = p->log;
     struct hole *hole = hole_of(p);
 
+    log->holes.patch_count++;
     if (hole != NULL &&
         (!p->is_complete || (p->span.to.index != hole->span.to.index && !p->ends_at_island))) {
         hole->span.from = p->at;

@@ -337,6 +337,22 @@ int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index)
     return log->end.offset;
 }
 
+void log_seal_below(struct log *log, int64_t offset)
+{
+    const struct segment *s = log_active(log);
+
+    if (log_writable(log) != 0 || log_is_blocked(log) || s == NULL || segment_is_empty(s) ||
+        s->header.base_offset >= offset)
+        return;
+    log_start_segment(log);
+    log_schedule(log);
+}
+
+uint64_t log_patch_count(const struct log *log)
+{
+    return log->holes.patch_count;
+}
+
 static void select_segments(struct rewrite *r)
 {
     const struct log_rewrite_req *req = r->req;

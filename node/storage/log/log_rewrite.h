@@ -52,6 +52,11 @@ struct log_rewrite_req {
 /* Returns the offset below which all records are in sealed segments that end at or below `limit_index`. */
 int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index);
 
+/* Rolls the active segment if it begins below `offset`, so that it can be rewritten. */
+void log_seal_below(struct log *log, int64_t offset);
+/* Returns how often a patch (log_holes.h) has changed the files. It may have brought removed records back. */
+uint64_t log_patch_count(const struct log *log);
+
 /* Starts a rewrite; a log runs one at a time, and none once it is closing. Neighbouring segments are merged
  * if they fit into one, and a segment that would not change is left alone. Each replacement is atomic and
  * durable before the next begins. `cb` runs exactly once, never from inside this call, with:

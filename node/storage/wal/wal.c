@@ -91,7 +91,7 @@ static void on_tick(struct env_timer *timer)
 static bool needs_ticks(const struct wal *w)
 {
     return wal_has_pins(w) || !list_empty(&w->queue) || w->files.chore != WAL_CHORE_NONE ||
-           w->files.first_spare < w->state.first_file ||
+           w->files.first_spare < w->state.first_file || wal_files_is_retiring(w) ||
            journal_get_wal(w->options.journal).first_frame != w->state.first_frame;
 }
 

@@ -73,6 +73,12 @@ bool wal_was_damaged(const struct wal *w);
 /* Returns true until the files of the previous process are removed, or renamed to `*.wal.damaged`. */
 bool wal_may_set_aside(const struct wal *w);
 
+/* Retires all present files, because a reused one keeps its former frames. The writer continues in a new
+ * file, and each retired one is removed once its pins have been released at the usual pace. */
+void wal_erase(struct wal *w);
+/* Returns true if no retired file remains, and none of an earlier process. */
+bool wal_is_erased(const struct wal *w);
+
 /* ---- appending ---- */
 
 enum { WAL_CLIENT_RECORDS = 8 }; /* The limit on the records of one client in a frame. */

@@ -6,6 +6,7 @@
 #include "node/env/core_count.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -92,6 +93,8 @@ static void on_chore_done(struct env_work *job)
 
     if (f->chore_status != 0) {
         wal_pause(w, f->chore_status);
+        if (f->chore == WAL_CHORE_SHRINK && f->chore_spare < f->retired_end)
+            f->first_spare = f->chore_spare; /* The removal is repeated. */
     } else if (f->chore == WAL_CHORE_CLEAR) {
         f->needs_clearing = false;
     } else if (f->chore == WAL_CHORE_PREPARE) {
@@ -142,7 +145,8 @@ static bool needs_next(const struct wal *w)
 {
     const struct wal_frame *at = &w->writer.frame;
 
-    return w->files.next.file == NULL && (at->file == 0 || at->position >= w->files.bytes / 4) &&
+    return w->files.next.file == NULL &&
+           (at->file == 0 || at->position >= w->files.bytes / 4 || wal_files_is_retiring(w)) &&
            wal_is_enabled(w) && !is_at_limit(w) && !wal_disk_is_low(w);
 }
 
@@ -150,6 +154,11 @@ static bool needs_next(const struct wal *w)
 static bool has_excess_spare(const struct wal *w)
 {
     return w->files.first_spare < w->state.first_file && w->closed == NULL && wal_disk_is_low(w);
+}
+
+static bool has_retired_spare(const struct wal *w)
+{
+    return w->files.first_spare < min_u64(w->state.first_file, w->files.retired_end) && w->closed == NULL;
 }
 
 static uint64_t first_frame_of(const struct wal *w, uint64_t file)
@@ -183,6 +192,8 @@ void wal_files_advance(struct wal *w)
         return;
     if (w->files.needs_clearing)
         start_chore(w, WAL_CHORE_CLEAR);
+    else if (has_retired_spare(w))
+        start_chore(w, WAL_CHORE_SHRINK);
     else if (needs_next(w))
         start_chore(w, WAL_CHORE_PREPARE);
     else if (has_excess_spare(w))
@@ -229,6 +240,31 @@ uint64_t wal_files_first_of_newest(const struct wal *w, uint64_t count)
     uint64_t current = w->writer.frame.file;
 
     return current >= w->state.first_file + count ? first_frame_of(w, current - count + 1) : 0;
+}
+
+/* ---- erasure ---- */
+
+void wal_erase(struct wal *w)
+{
+    struct wal_files *f = &w->files;
+
+    if (w->stats.bytes == f->retired_bytes)
+        return;
+    f->retired_bytes = w->stats.bytes;
+    f->retired_end =
+        w->state.end_file + (f->chore == WAL_CHORE_PREPARE && f->chore_file == w->state.end_file);
+    wal_wake(w);
+}
+
+bool wal_files_is_retiring(const struct wal *w)
+{
+    return w->writer.frame.file < w->files.retired_end && wal_is_enabled(w);
+}
+
+bool wal_is_erased(const struct wal *w)
+{
+    return w->files.first_spare >= w->files.retired_end && w->files.chore != WAL_CHORE_SHRINK &&
+           !wal_may_set_aside(w);
 }
 
 /* ---- files that are set aside ---- */

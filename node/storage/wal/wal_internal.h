@@ -20,6 +20,8 @@ struct wal_writer {
     uint64_t duration_ns;
     bool is_running;
     struct env_work job;
+    bool has_switched_early; /* It has left a file that had room, and has synced no frame since. */
+    struct journal_wait recording;
     /* These fields concern the syncs of a shared file (group_sync.h), and only the loop uses them. */
     bool awaits_sync; /* `post` is pending. */
     bool is_invited;  /* A sync has just ended, and the next one may be waiting for this core. */
@@ -42,6 +44,8 @@ struct wal_files {
     uint64_t *first_frames; /* The first frame of each file in use, at its number modulo `count_max`. */
     struct wal_file next;   /* The prepared file, if the journal knows of it durably and `chore` has ended. */
     bool needs_clearing;
+    uint64_t retired_end;   /* The files below this number are not reused (wal_erase). */
+    uint64_t retired_bytes; /* `stats.bytes` when that was set. */
 
     /* One chore runs at a time. Its worker owns the next fields. */
     enum wal_chore chore;
@@ -123,6 +127,8 @@ void wal_files_close(struct wal *w);
 void wal_store_state(struct wal *w);
 /* Returns true if the next file is ready or will be soon. */
 bool wal_files_have_next(const struct wal *w);
+/* Returns true if the writer must leave its file, even if that has room. */
+bool wal_files_is_retiring(const struct wal *w);
 /* Takes the next file for the frames from `first_frame` on. Returns false if it is not ready. */
 bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *next);
 /* Returns the file in use that has the frame. */

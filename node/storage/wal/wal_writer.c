@@ -127,6 +127,7 @@ static void switch_file(struct wal *w)
 
     if (!wal_files_take_next(w, w->state.synced_frame + 1, &next))
         return;
+    writer->has_switched_early |= wal_writer_has_room(w);
     wal_file_close(w->options.env, &writer->file);
     writer->file = next;
     writer->last_page.size = 0;
@@ -208,6 +209,29 @@ static void fail(struct wal *w, int status)
         w->options.failed(w->options.data, status);
 }
 
+static void end_frame(struct wal *w, int status)
+{
+    struct wal_writer *writer = &w->writer;
+
+    bytes_clear(&writer->records);
+    bytes_clear(&writer->bytes);
+    writer->is_running = false;
+    writer->is_invited = syncs_of(w) != NULL;
+    wal_wake(w);
+    while (!list_empty(&writer->clients)) {
+        struct wal_client *client = pop_client(&writer->clients);
+        if (client->is_relogging && status == 0)
+            wal_note_relogged(w, client, w->state.synced_frame);
+        client->is_relogging = false;
+        client->callbacks->synced(client, status);
+    }
+}
+
+static void on_recorded(struct journal_wait *wait, int status)
+{
+    end_frame(container_of(wait, struct wal, writer.recording), status);
+}
+
 /* A copy-on-write file system can lack the space to overwrite a file. The next frame then takes the number
  * and the position of this one, so nothing depends on the pages that the kernel may have dropped. */
 static void on_written(struct env_work *job)
@@ -223,18 +247,16 @@ static void on_written(struct env_work *job)
     else
         fail(w, status);
     writer->frame.record_count = writer->frame.record_bytes = 0;
-    bytes_clear(&writer->records);
-    bytes_clear(&writer->bytes);
-    writer->is_running = false;
-    writer->is_invited = syncs_of(w) != NULL;
-    wal_wake(w);
-    while (!list_empty(&writer->clients)) {
-        struct wal_client *client = pop_client(&writer->clients);
-        if (client->is_relogging && status == 0)
-            wal_note_relogged(w, client, w->state.synced_frame);
-        client->is_relogging = false;
-        client->callbacks->synced(client, status);
+    if (status != 0 || !writer->has_switched_early) {
+        end_frame(w, status);
+        return;
     }
+
+    /* The replay takes a file for unused if its predecessor has room and its first page is unreadable. The
+     * journal must therefore know of this frame before it is acknowledged. */
+    writer->has_switched_early = false;
+    wal_store_state(w);
+    journal_wait(w->options.journal, &writer->recording, w->state_sequence, on_recorded);
 }
 
 static void on_sync_ended(struct env_post *post)
@@ -285,6 +307,8 @@ void wal_writer_advance(struct wal *w)
 
     if (writer->is_running || writer->awaits_sync)
         return;
+    if (wal_files_is_retiring(w))
+        switch_file(w);
     if (!list_empty(&w->queue) && syncs_of(w) != NULL && !writer->is_invited)
         writer->awaits_sync =
             group_sync_await(syncs_of(w), w->options.env, w->options.core, &writer->post, on_sync_ended);
