@@ -66,6 +66,10 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions keep their tombstones because a replica is down or has not compacted"}
+      - alert: FlotillaErasureOverdue
+        expr: flotilla_erasure_overdue > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} may have data that was deleted more than erasure-deadline ago"}
       - alert: FlotillaClockSkewed
         expr: flotilla_clock_skewed > 0
         for: 1m

@@ -297,18 +297,19 @@ static void stop_journal(struct node *n)
 static int open_wal(struct module_start *s)
 {
     struct node *n = s->node;
-    const struct wal_options options = {.env = n->env,
-                                        .logger = n->logger,
-                                        .data_dir = n->data_dir,
-                                        .journal = n->journal,
-                                        .reserve = n->reserve,
-                                        .bytes = n->config.wal_bytes,
-                                        .checkpoint_ms = n->config.wal_checkpoint_ms,
-                                        .replay_files = n->files.segment_files,
-                                        .shared = n->config.host != NULL ? n->config.host->wal : NULL,
-                                        .core = core_of_node(n->config.node_id),
-                                        .failed = node_on_wal_failed,
-                                        .data = n};
+    const struct wal_options options = {
+        .env = n->env,
+        .logger = n->logger,
+        .data_dir = n->data_dir,
+        .journal = n->journal,
+        .reserve = n->reserve,
+        .bytes = n->config.wal_bytes,
+        .checkpoint_ms = erasure_step_ms(n->config.erasure_deadline_ms, n->config.wal_checkpoint_ms),
+        .replay_files = n->files.segment_files,
+        .shared = n->config.host != NULL ? n->config.host->wal : NULL,
+        .core = core_of_node(n->config.node_id),
+        .failed = node_on_wal_failed,
+        .data = n};
     return wal_open(&options, &n->wal, s->error);
 }
 

@@ -57,20 +57,27 @@ static void free_service(struct node *n)
 static int start_cleaner(struct module_start *s)
 {
     struct node *n = s->node;
+    const uint64_t check_ms = erasure_step_ms(n->config.erasure_deadline_ms, n->config.cleaner_check_ms);
     n->cleaner = cleaner_create(&(struct cleaner_options){.broker = n->broker,
                                                           .rpc = n->rpc,
-                                                          .check_ms = n->config.cleaner_check_ms,
+                                                          .check_ms = check_ms,
                                                           .memory_bytes = n->config.cleaner_memory_bytes});
+    n->eraser = eraser_create(&(struct eraser_options){.broker = n->broker,
+                                                       .wal = n->wal,
+                                                       .deadline_ms = n->config.erasure_deadline_ms,
+                                                       .check_ms = check_ms});
     return 0;
 }
 
 static void stop_cleaner(struct node *n)
 {
+    eraser_stop(n->eraser);
     cleaner_stop(n->cleaner);
 }
 
 static void free_cleaner(struct node *n)
 {
+    eraser_destroy(n->eraser);
     cleaner_destroy(n->cleaner);
 }
 

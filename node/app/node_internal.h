@@ -9,6 +9,7 @@
 #include "node/frontend/common/ports/file_budget.h"
 #include "node/frontend/common/server.h"
 #include "node/partition/cleaner/cleaner.h"
+#include "node/partition/cleaner/eraser.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
 #include "node/security/keyring.h"
@@ -77,6 +78,7 @@ struct node {
     struct env_timer request_check; /* While the node stops. */
     bool server_open;
     struct cleaner *cleaner;
+    struct eraser *eraser;
     struct listener_list listeners; /* The resolved listeners, with the ports in use. */
     Flotilla__ListenerRecord listener_records[LISTENERS_MAX], *listener_record_list[LISTENERS_MAX];
     struct http *http[LISTENERS_MAX];

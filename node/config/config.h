@@ -190,6 +190,7 @@ struct node_config {
     uint64_t disk_reserve_bytes;
     uint64_t retention_check_ms;
     uint64_t cleaner_check_ms;
+    uint64_t erasure_deadline_ms;
     uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
     uint32_t trace_index_percent; /* 0 leaves the indexing to the traces. */

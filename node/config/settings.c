@@ -322,6 +322,9 @@ static const struct setting table[] = {
      "start offset."},
     {"cleaner-check", SETTING_DURATION, FIELD(cleaner_check_ms), 100, HOUR, "5s", NULL,
      "Interval at which leaders decide whether to compact a partition, and replicas start to do so."},
+    {"erasure-deadline", SETTING_DURATION, FIELD(erasure_deadline_ms), 10000, 365 * DAY, "7d", NULL,
+     "Time within which deleted data leaves the node's files. The node rewrites the affected files up to "
+     "eight times in each such interval."},
     {"scrub-interval", SETTING_DURATION, FIELD(scrub_interval_ms), 0, 365 * DAY, "168h", NULL,
      "Interval at which the node verifies all stored records, to find and repair corruption in data that no "
      "client reads. The first scrub starts a tenth of the interval after startup. 0 disables scrubbing."},

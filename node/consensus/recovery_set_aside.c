@@ -154,8 +154,7 @@ struct wal_verdict {
     bool must_wait, has_only_replica;
 };
 
-/* The journal keeps a record of a replica that has moved to another node, which never opens again. */
-static bool is_erased(const struct consensus *c, uint64_t raft_group_id)
+bool set_aside_is_erased(const struct consensus *c, uint64_t raft_group_id)
 {
     struct journal_group state;
     journal_get(c->options.journal, raft_group_id, &state);
@@ -166,7 +165,7 @@ static void judge_wal_user(void *data, uint64_t raft_group_id)
 {
     struct wal_verdict *v = data;
     const struct raft_group *g = consensus_group(v->consensus, raft_group_id);
-    if (g == NULL && is_erased(v->consensus, raft_group_id))
+    if (g == NULL && set_aside_is_erased(v->consensus, raft_group_id))
         return;
 
     if (!is_whole(g))

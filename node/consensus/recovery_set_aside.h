@@ -8,6 +8,7 @@
 #ifndef CONSENSUS_RECOVERY_SET_ASIDE_H
 #define CONSENSUS_RECOVERY_SET_ASIDE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,6 +26,10 @@ void set_aside_watch(struct raft_group *g);
 /* Reports that the Raft group may continue without entries that only those files, or the WAL's, still have.
  */
 void set_aside_keep(struct raft_group *g);
+
+/* Returns true if the journal's record of a Raft group that is not open belongs to a replica that has moved
+ * to another node, and so has no files. */
+bool set_aside_is_erased(const struct consensus *c, uint64_t raft_group_id);
 
 uint64_t set_aside_bytes(const struct consensus *c); /* Returns the size of the files, as last counted. */
 /* Appends the size of the files to a message about disk space, unless it is below 1 MiB. */

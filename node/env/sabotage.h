@@ -295,6 +295,8 @@
     X(LOSS_EXCEEDED, "giving up a hole also removes the next intact batch")                                  \
     X(LOST_MARKER_OMITTED, "a hole is given up without a replacement for its marker")                        \
     X(SET_ASIDE_FORGOTTEN, "a replica that opens does not check for set-aside files")                        \
+    X(ERASURE_SKIPS_WAL, "an erasure leaves the files of the WAL as they are")                               \
+    X(ERASURE_UNSEALED, "an erasure waits for the active segment to roll by itself")                         \
     X(DELETED_RANGE_KEPT, "a full follower keeps the entries that its leader has deleted")                   \
     X(ONLY_REPLICA_TAKEN, "an empty node restarts an only replica before its loss is accepted")              \
     X(FORMER_DIRECTORY_VOTES, "a former data directory is accepted without a repair")                        \

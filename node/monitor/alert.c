@@ -92,6 +92,8 @@ static const struct alert_rule rules[] = {
      "Find the cause in the node's log, and free space on its disk. Until then, the partition grows."},
     {"tombstones_held", ALERT_ON_NODE, WARNING, 3600000, 10000, "how-to/nodes.md#remove-a-dead-node",
      "Start or remove the node that `flotilla cluster status` names, or repair its compaction."},
+    {"erasure_overdue", ALERT_ON_NODE, WARNING, 0, 10000, "reference/alerts.md#an-erasure-is-overdue",
+     "Remove the obstacle that the node's log names after \"the erasure of deleted data is overdue\"."},
     {"transaction_overdue", ALERT_ON_NODE, ERROR, 60000, 10000,
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Repair the partitions that lack a leader or disk space, which `flotilla cluster status` shows."},
@@ -255,7 +257,8 @@ static const char *advice_of(const struct alert *alert)
     if (!is_about_readers(alert))
         return alert_rule_advice(alert->rule);
 
-    return "A client that reads this topic without a consumer group is falling behind. The name in this alert "
+    return "A client that reads this topic without a consumer group is falling behind. The name in this "
+           "alert "
            "gives the node to which the client is connected, and the topic. Make the client faster or close "
            "it, before retention deletes records that it has not read.";
 }

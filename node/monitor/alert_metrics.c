@@ -30,6 +30,7 @@ static const struct {
     {"FlotillaDiskSlowerThanPeers", .codes = {"disk_slow"}},
     {"FlotillaCompactionFailing", .codes = {"compaction_failing"}},
     {"FlotillaTombstonesHeld", .codes = {"tombstones_held"}},
+    {"FlotillaErasureOverdue", .codes = {"erasure_overdue"}},
     {"FlotillaClockSkewed", .codes = {"clock_skewed"}},
     {"FlotillaLimitNear", .codes = {"limit_near"}},
     {"FlotillaConnectionsRejected", .codes = {"limit_near"}},

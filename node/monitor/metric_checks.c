@@ -27,6 +27,8 @@ static const struct metric_check {
      "the node cannot compact a partition", NULL},
     {"tombstones_held", "flotilla_cleaner_held_partitions", ABOVE, 0,
      "partitions keep their tombstones, because a replica is down or has not compacted", NULL},
+    {"erasure_overdue", "flotilla_erasure_overdue", ABOVE, 0,
+     "the node's files may have data that was deleted more than erasure-deadline ago", NULL},
     {"transaction_overdue", "flotilla_transaction_overdue_seconds", ABOVE, 5,
      "the node cannot finish a transaction, which blocks consumers of committed records", NULL},
     {"audit_incomplete", "flotilla_audit_write_errors_total", ROSE_WITHIN, 50,

@@ -5,7 +5,7 @@
 
 #include "node/base/metrics.h"
 
-enum { METRIC_CHECKS = 12 };
+enum { METRIC_CHECKS = 13 };
 
 /* Start with a zeroed struct. All fields are private. */
 struct metric_checks {

@@ -57,6 +57,16 @@ int64_t partition_logged_start_offset(const struct partition *p)
     return p->start_offset;
 }
 
+bool partition_erase_index(struct partition *p, bool may_delay)
+{
+    return p->extension == NULL || p->extension->erase_index(p->extension_state, may_delay);
+}
+
+bool broker_has_leftovers(const struct broker *b)
+{
+    return b->has_leftovers;
+}
+
 void partition_note_compacted(struct partition *p)
 {
     if (p->extension != NULL)

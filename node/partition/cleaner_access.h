@@ -31,6 +31,16 @@ int64_t partition_logged_start_offset(const struct partition *p);
 /* Returns the offset below which the partition's queues need no record; at most the high watermark. */
 int64_t retention_held_offset(const struct partition *p);
 
+/* Returns the log start offset that would free all deleted records, and all that a private topic's queue has
+ * settled. */
+int64_t retention_erasure_offset(const struct partition *p);
+/* Makes the leader of a private topic move its log start offset towards `offset`, even if that frees little.
+ */
+void retention_hasten(struct partition *p, int64_t offset);
+bool partition_erase_index(struct partition *p, bool may_delay); /* See struct partition_extension. */
+/* Returns true if the files of a deleted or moved replica could not be removed. */
+bool broker_has_leftovers(const struct broker *b);
+
 /* Reports that a pass has rewritten the log. */
 void partition_note_compacted(struct partition *p);
 

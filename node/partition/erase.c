@@ -38,11 +38,13 @@ static void on_removed(struct env_work *job)
     struct broker *b = e->broker;
     /* Remove the journal record last. Files without a record would look like a replica that has lost its
      * vote. */
-    if (e->status == 0 || e->status == ERR_NOT_FOUND)
+    if (e->status == 0 || e->status == ERR_NOT_FOUND) {
         cluster_replica_erased(b->cluster, e->raft_group_id);
-    else
+    } else {
+        b->has_leftovers = true;
         LOG(b->options.logger, LOG_WARN, "cannot remove a replica's files", "directory=%s error=%s",
             e->directory, error_name(e->status));
+    }
     e->done(b, e->raft_group_id);
     free(e);
 }

@@ -32,6 +32,13 @@ struct partition_extension {
     void (*role_changed)(void *state);
     /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). */
     int64_t (*held_offset)(void *state);
+    /* Only for a private topic. The first returns the held offset or, if settled records follow it, an offset
+     * after the last of them. The second makes the leader move the held offset there, whatever that costs. */
+    int64_t (*settled_end)(void *state);
+    void (*release_below)(void *state, int64_t offset);
+    /* Rebuilds the derived files if they may quote removed records. Returns false, without an effect, if that
+     * would delay requests noticeably and `may_delay` is false. */
+    bool (*erase_index)(void *state, bool may_delay);
     void (*add_kept)(void *state, struct kept_entries *kept); /* Adds its own to `kept`. */
     void (*compacted)(void *state); /* Reports that a pass of the cleaner has rewritten the log. */
 

@@ -56,6 +56,7 @@ struct broker {
     struct env_timer retention;
     struct env_task review_users;
     struct log_limit producer_log_limit;
+    bool has_leftovers; /* See broker_has_leftovers. */
     struct scrub scrub;
     struct give_ups give_ups;
     struct broker_metrics metrics;
@@ -96,7 +97,7 @@ struct partition {
     struct cleaner_replica cleaner;
     struct removals removals;
     struct offset_set skips;
-    struct bytes skip_epochs; /* The leader epoch (u32) and the first offset (u64) of each skip. */
+    struct bytes skip_epochs;   /* The leader epoch (u32) and the first offset (u64) of each skip. */
     int32_t skipped_floor_term; /* The highest term floor that a skip has named, or 0. */
     struct lost_offsets lost_offsets;
     struct log_floor floor;
@@ -115,7 +116,7 @@ struct partition {
     struct produce_queue produce_queue;
     struct fair_hold in_flight_share; /* Its part of broker.in_flight_bytes. */
     bool has_had_markers;
-    struct offset_set hidden; /* See partition_known_hidden. */
+    struct offset_set hidden;           /* See partition_known_hidden. */
     struct offset_run uncommitted_tail; /* The last applied batches, if transactional and without a commit. */
     struct producer_table *producers;
     struct verifications verifications;

@@ -263,6 +263,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         p->start_offset = next_offset;
     compaction_truncate(&p->cleaner.state, next_offset);
     cleaner_replica_abort(&p->cleaner);
+    p->cleaner.restores++;
     give_up_note_losses(p);
     removals_note_restore(p);
     tiering_note_restore(p);
@@ -416,6 +417,7 @@ void partition_destroy(struct partition *p)
     give_up_close(p);
     offset_set_clear(&p->skips);
     offset_set_clear(&p->hidden);
+    offset_set_clear(&p->cleaner.erasure.garbage);
     bytes_close(&p->skip_epochs);
     tiering_close(p);
     producer_table_reset(p->producers, -1);

@@ -254,6 +254,23 @@ static void check_private(struct partition *p)
     }
 }
 
+int64_t retention_erasure_offset(const struct partition *p)
+{
+    int64_t settled = p->is_private ? p->extension->settled_end(p->extension_state) : 0;
+    return max_i64(partition_committed_start_offset(p), min_i64(settled, p->high_watermark));
+}
+
+void retention_hasten(struct partition *p, int64_t offset)
+{
+    if (!p->is_private || p->start_offset >= offset || !raft_group_is_ready_leader(p->group))
+        return;
+    int64_t held = retention_held_offset(p);
+    if (held > p->start_offset)
+        retention_propose_start(p, held);
+    if (held < offset)
+        p->extension->release_below(p->extension_state, offset);
+}
+
 static void on_trim_timer(struct env_timer *timer)
 {
     struct partition *p = container_of(timer, struct partition, trim_timer);

@@ -8,6 +8,7 @@
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/rate.h"
+#include "node/queue/leader/relocation.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/queue/table/state_entry.h"
@@ -349,6 +350,24 @@ static int64_t on_held_offset(void *data)
     return e->replica.log->is_private && e->replica.committed.queues.count == 0 ? 0 : held;
 }
 
+static int64_t on_settled_end(void *data)
+{
+    const struct queue_replica *r = &((const struct queue_engine *)data)->replica;
+    int64_t end = on_held_offset(data);
+    for (size_t i = 0; i < r->committed.queues.count; i++)
+        end = max_i64(end, relocation_pinned_end(r->log, r->committed.queues.items[i]));
+    return end;
+}
+
+static void on_release_below(void *data, int64_t offset)
+{
+    struct queue_engine *e = data;
+    if (e->leader == NULL)
+        return;
+    e->leader->erasure_end = offset;
+    leader_wake(e->leader);
+}
+
 static bool on_is_held(void *data, int64_t first, int64_t end)
 {
     const struct queue_table *t = &((struct queue_engine *)data)->replica.committed;
@@ -503,6 +522,8 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .settled_end = on_settled_end,
+    .release_below = on_release_below,
     .compacted = on_compacted,
     .is_held = on_is_held,
     .leading = on_leading,

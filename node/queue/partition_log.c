@@ -95,7 +95,13 @@ static bool is_aborted(void *aborts, const struct batch_header *header)
 static int fill_holes(struct pending_read *r)
 {
     struct abort_set aborts = {0};
-    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, &aborts, r->log->skips};
+    const struct stable_read read = {r->offset,
+                                     r->req.slices,
+                                     r->req.n,
+                                     is_aborted,
+                                     &aborts,
+                                     r->log->skips,
+                                     partition_start_offset(r->partition)};
     const bool has_holes = holes_are_possible(&read);
     if (!has_holes && offset_set_count(read.skips, r->offset, r->req.next_offset) == 0)
         return 0;
@@ -607,6 +613,24 @@ static int64_t on_held_offset(void *state)
     return l->log.listener->held_offset(l->log.listener_data);
 }
 
+static int64_t on_settled_end(void *state)
+{
+    struct partition_log *l = state;
+    return l->log.listener->settled_end(l->log.listener_data);
+}
+
+static void on_release_below(void *state, int64_t offset)
+{
+    struct partition_log *l = state;
+    l->log.listener->release_below(l->log.listener_data, offset);
+}
+
+static bool on_erase_index(void *state, bool may_delay)
+{
+    struct partition_log *l = state;
+    return l->log.index == NULL || stream_index_erase(l->log.index, may_delay);
+}
+
 static void on_compacted(void *state)
 {
     struct partition_log *l = state;
@@ -739,6 +763,9 @@ static const struct partition_extension extension = {
     .restore = on_restore,
     .role_changed = on_role_changed,
     .held_offset = on_held_offset,
+    .settled_end = on_settled_end,
+    .release_below = on_release_below,
+    .erase_index = on_erase_index,
     .compacted = on_compacted,
     .admit = on_admit,
     .admit_key = on_admit_key,

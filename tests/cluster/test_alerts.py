@@ -478,6 +478,19 @@ def provoke_compaction_alerts():
         shutil.rmtree(f"{directory}/c")
 
 
+def provoke_erasure_alert():
+    """Uses a single node that has a discarded replica."""
+    global ports
+    local("start", "--nodes", "1", "--node-option", "--erasure-deadline=10s")
+    try:
+        ports = {n: {"http": json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]["http_port"]} for n in NODES}
+        os.mkdir(f"{directory}/c/node-1/data/discarded-1-1")
+        expect(Samples(), "FlotillaErasureOverdue")
+    finally:
+        local("stop", "--now", check=False)
+        shutil.rmtree(f"{directory}/c")
+
+
 def provoke_backup_alerts():
     """Lets a single node find the archive of its predecessor. Returns its metrics page."""
     global ports
@@ -588,6 +601,7 @@ preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger
 if not os.path.exists(preload["LD_PRELOAD"]):
     fail("disk_fault.so is missing; build the target disk_fault")
 provoke_compaction_alerts()
+provoke_erasure_alert()
 local("start", "--nodes", "3", "--node-option", "--max-connections=20",
       "--node-option", "--wal-checkpoint=100ms", environment=preload)
 try:

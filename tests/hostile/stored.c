@@ -140,7 +140,8 @@ static void check_bob(void)
     MUST(bob, NULL, "createTopic", "{'name': 'bob-%u', 'partitions': 1}", number);
 }
 
-static void check_administrator(void)
+/* A node of this size has no room for the export of a full table. */
+static void check_export(void)
 {
     json_t *export, *name;
     const char *vhost = run.draw.vhost;
@@ -155,6 +156,12 @@ static void check_administrator(void)
                        json_string_value(name)) == 0)
             fail_msg("an administrator's export lacks queue %s", json_string_value(name));
     }
+}
+
+static void check_administrator(void)
+{
+    const char *vhost = run.draw.vhost;
+    MUST(&run.steward, NULL, "listQueues", "{'vhost': '%s'}", vhost);
     MUST(&run.steward, NULL, "putPolicy",
          "{'vhost': '%s', 'policy': 'cap', 'operator': true, 'pattern': '^" HOSTILE_USER
          "', 'settings': {'max-length': '100000'}}",
@@ -372,6 +379,7 @@ void stored_run(uint64_t seed, bool explains)
     ask_about("bob-parked");
     ask_about("bob-retried");
     check_administrator();
+    check_export();
     fill_shares(seed);
     check_bob();
     check_administrator();

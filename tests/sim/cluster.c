@@ -99,6 +99,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->wal_bytes = options->storage.wal_bytes;
     if (options->storage.wal_checkpoint_ms != 0)
         c->wal_checkpoint_ms = options->storage.wal_checkpoint_ms;
+    if (options->storage.erasure_deadline_ms != 0)
+        c->erasure_deadline_ms = options->storage.erasure_deadline_ms;
     c->log_cache_bytes = options->storage.log_cache_bytes;
     c->memory_bytes = UINT64_C(1) << 30;
     memory_budget_divide(c, 0); /* The checkers read the derived limits. */

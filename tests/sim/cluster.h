@@ -92,6 +92,7 @@ struct sim_storage_options {
     uint64_t wal_bytes;         /* 0 disables the WAL. */
     uint64_t wal_checkpoint_ms; /* This and the following fields keep their defaults if they are 0. */
     uint64_t log_cache_bytes;
+    uint64_t erasure_deadline_ms;
     unsigned open_segments; /* Limit on the segment files that stay open between flushes. */
 };
 

@@ -83,6 +83,7 @@ bool run_step(struct run *r)
     members_step(&r->members);
     queue_workload_step(r->queues);
     removal_workload_step(r->removals);
+    erasure_audit_step(r);
     webhook_workload_step(r->webhooks);
     checked_queues_step(r->checked_queues);
     exchange_workload_step(r->exchanges);

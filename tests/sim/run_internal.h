@@ -12,6 +12,7 @@
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/clocks/time_checks.h"
+#include "tests/sim/compaction/erasure_audit.h"
 #include "tests/sim/corruption/scattered.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/membership/cluster_operator.h"
@@ -63,6 +64,7 @@ struct run {
     struct access_workload security;
     struct votes votes;
     struct alert_events events;
+    struct erasure_samples erasure;
     struct quiescent_groups quiescent_groups;
     struct stop_checks stop_checks;
     struct time_checks time_checks;

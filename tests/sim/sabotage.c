@@ -93,6 +93,8 @@ static const char *const expected_violations[SABOTAGES] = {
     [SABOTAGE_FORMER_DIRECTORY_VOTES] = "votes without a repair",
     [SABOTAGE_STAND_IN_HIDDEN] = "locks out the former directory",
     [SABOTAGE_SET_ASIDE_FORGOTTEN] = "set-aside file",
+    [SABOTAGE_ERASURE_SKIPS_WAL] = "has not erased",
+    [SABOTAGE_ERASURE_UNSEALED] = "misses the erasure deadline",
     [SABOTAGE_OFFSET_STUCK] = "stalled commit:",
     [SABOTAGE_RESUMED_EARLY] = "repeat without a fault:",
     [SABOTAGE_LAG_NEEDS_OWNER] = "wrong lag:",
@@ -148,7 +150,7 @@ static unsigned seeds_until_caught(const struct suite_options *o, const struct r
 static unsigned members_for(enum sabotage sabotage)
 {
     return sabotage == SABOTAGE_OWNER_IGNORED || sabotage == SABOTAGE_REVOCATION_UNCONFIRMED ||
-                   sabotage == SABOTAGE_ASSIGNED_WHILE_REVOKING
+                   sabotage == SABOTAGE_ASSIGNED_WHILE_REVOKING || sabotage == SABOTAGE_ERASURE_SKIPS_WAL
                ? MEMBERS_MAX
                : 0;
 }
@@ -220,6 +222,8 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_LOSS_EXCEEDED, 0, CALM, NO_SCENARIO, 0},
         {SABOTAGE_LOST_MARKER_OMITTED, 0, CALM, NO_SCENARIO, 0},
         {SABOTAGE_SET_ASIDE_FORGOTTEN, F(TRUNCATE_LOG), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_ERASURE_SKIPS_WAL, 0, CALM, NO_SCENARIO, 0},
+        {SABOTAGE_ERASURE_UNSEALED, 0, CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_SNAPSHOT_CHUNK_REPEATED, F(WIPE), CALM, NO_SCENARIO, 0},
         {SABOTAGE_SHORT_LOG_SERVED, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},
         {SABOTAGE_WAL_NOT_SYNCED, power, 0, NO_SCENARIO, 0},

@@ -13,6 +13,7 @@ allowed=(
     'service/admin/clients'         # The time of a connection is only shown, and may precede the cluster time.
     'storage/log/log_(append|open)' # Rolling a segment deletes nothing.
     'partition/cleaner/leader'      # It only finds segments that are due to roll. The minimum lag is in cluster time.
+    'partition/cleaner/eras(er|ure)' # A wrong clock only moves a round of erasure, which deletes no live record.
     'cluster/metadata/log/metadata_log' # No rule reads the timestamps of its batches.
 )
 reads='\b(env_wall_ms|CLOCK_REALTIME\w*|(uv_)?gettimeofday|timespec_get)\b|\btime\((NULL|0|&)'

@@ -25,7 +25,7 @@ const REMEDIES = [
   { label: 'Open nodes', page: () => link('nodes'), codes: `
     awaiting_bootstrap doubtful_write leaderless majority_lost no_controller no_majority other_cluster replica_missing replica_move_stuck under_replicated upgrade_incomplete` },
   { label: 'Open node', page: ({ node }) => link('nodes', node), codes: `
-    audit_incomplete compaction_failing descriptors_low issuer_unreachable memory_high peer_messages_corrupt tombstones_held transaction_overdue
+    audit_incomplete compaction_failing descriptors_low erasure_overdue issuer_unreachable memory_high peer_messages_corrupt tombstones_held transaction_overdue
     certificate_expired certificate_expiring certificate_expiry_imminent certificate_reload_failing certificate_revoked revocation_list_due
     address_conflict catching_up clock_skewed core_unresponsive cores_limited corruption disk_failed disk_slow disk_stalled disks_unencrypted
     joining link_relayed node_down out_of_sync replica_contradicted replica_stopped secrets_key_missing secrets_unencrypted secrets_unreadable

@@ -77,6 +77,8 @@ const struct metric_rule_row metric_rule_rows[] = {
     /* The worst core. */
     {"bootstrap_waiting", RULE_MAX},
     {"cleaner_removed_runs", RULE_MAX},
+    {"erasure_lag_seconds", RULE_MAX},
+    {"erasure_overdue", RULE_MAX},
     {"clock_skewed", RULE_MAX},
     {"controller_is_self", RULE_MAX},
     {"corruption_recent", RULE_MAX},

@@ -3,6 +3,7 @@
 
 #include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
+#include "node/partition/cleaner/erasure.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/cleaner/reclaim.h"
 #include "node/partition/cleaner_access.h"
@@ -129,6 +130,7 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
         /* The dirty ratio is known only after this replica has reached the current target. */
         .limit_offset = cleaned_in_files(p) >= state.target_offset ? limit_offset(p) : 0,
         .cleaned_by_all = least.cleaned_offset,
+        .erasure_offset = erasure_compaction_offset(p),
     };
     struct log_segment_summary *segments =
         log_summarize(raft_group_log(partition_group(p)), &input.segment_count);

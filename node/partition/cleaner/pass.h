@@ -21,11 +21,12 @@ struct pass {
     size_t map_bytes;
     struct log_rewrite_req rewrite;
     struct compaction_filter filter; /* Belongs to a worker until the callback. */
-    bool reclaims;             /* The pass frees removed records instead of compacting (reclaim.h). */
-    struct offset_set removed; /* Their offsets. */
-    struct offset_set erased;  /* Those that must not stay. */
-    struct offset_set spared;  /* The offsets of the segments that were not worth a rewrite. */
-    int64_t thorough_end;      /* As in struct removals. */
+    bool reclaims;                   /* The pass frees removed records instead of compacting (reclaim.h). */
+    bool erases;                     /* It does so for a round of erasure (erasure.h). */
+    struct offset_set removed;       /* Their offsets. */
+    struct offset_set erased;        /* Those that must not stay. */
+    struct offset_set spared;        /* The offsets of the segments that were not worth a rewrite. */
+    int64_t thorough_end;            /* As in struct removals. */
 
     void (*cb)(struct pass *pass, int status); /* private from here */
     enum { PASS_WORKING, PASS_THROTTLED, PASS_JOURNALING, PASS_REWRITING } phase;

@@ -42,12 +42,14 @@ static bool has_existed_for(const struct policy_input *in, const struct log_segm
     return in->now_ms >= 0 && age_ms >= (uint64_t)duration_ms;
 }
 
-/* Returns true if the segment's first record may be older than max.compaction.lag.ms. A segment that a
- * catch-up has written is younger than its records, so their timestamps count too. */
+/* Returns true if an erasure awaits the segment, or if its first record may be older than
+ * max.compaction.lag.ms. A segment that a catch-up has written is younger than its records, so their
+ * timestamps count too. */
 static bool is_overdue(const struct policy_input *in, const struct log_segment_summary *s)
 {
     int64_t lag_ms = in->config->max_compaction_lag_ms;
-    return has_existed_for(in, s, lag_ms) ||
+    return max_i64(s->base_offset, in->state->target_offset) < in->erasure_offset ||
+           has_existed_for(in, s, lag_ms) ||
            (s->max_timestamp_ms >= 0 && has_passed(in, newest_ms(in, s), lag_ms));
 }
 

@@ -15,11 +15,12 @@ struct policy_input {
     size_t segment_count;
     /* Cluster time, or -1 if the clock is not trusted. Nothing then counts as old. */
     int64_t now_ms;
-    int64_t wall_ms;       /* This node's clock, which dated the creation of the segments. It may be wrong. */
-    int64_t limit_offset;  /* Records from this offset on must stay as they are. */
+    int64_t wall_ms;      /* This node's clock, which dated the creation of the segments. It may be wrong. */
+    int64_t limit_offset; /* Records from this offset on must stay as they are. */
     /* Offset below which every replica has just reported its log as cleaned; 0 if a report is missing. */
     int64_t cleaned_by_all;
     const struct offset_set *skips;
+    int64_t erasure_offset; /* The erasure deadline requires the target to reach this offset. */
 };
 
 /* Fills in the next command. Returns true if it would change the state. */

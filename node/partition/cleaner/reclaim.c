@@ -1,5 +1,6 @@
 #include "node/partition/cleaner/reclaim.h"
 
+#include "node/partition/cleaner/erasure.h"
 #include "node/partition/cleaner_access.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -80,6 +81,8 @@ static int64_t below_offset(const struct partition *p)
 bool reclaim_is_due(const struct partition *p)
 {
     const struct removals *r = partition_removals(p);
+    if (erasure_awaits_pass(p))
+        return true;
     if (r->reclaimable.runs == 0 || !partition_is_open(p) ||
         raft_group_failure(partition_group(p), NULL) != 0 || raft_group_catching_up(partition_group(p)) ||
         raft_group_durable_snapshot_index(partition_group(p)) < r->reclaim_index)
@@ -159,8 +162,6 @@ static void return_rest(struct pass *pass, int64_t offset)
         r->thorough_end = max_i64(r->thorough_end, pass->thorough_end);
     offset_set_remove(&pass->erased, 0, offset);
     offset_set_move(&r->erasable, &pass->erased);
-    offset_set_clear(&pass->removed);
-    offset_set_clear(&pass->spared);
 }
 
 static void on_rewritten(struct log_rewrite_req *req, int status)
@@ -171,20 +172,35 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
         status = pass->is_canceled ? ERR_CANCELED : pass->filter.status;
     if (status == 0 && partition_is_open(p))
         note_freed(pass);
-    return_rest(pass, status == 0 ? req->below_offset : 0);
-    if (req->written_bytes > 0)
+    if (pass->erases)
+        erasure_end_pass(pass, status);
+    else
+        return_rest(pass, status == 0 ? req->below_offset : 0);
+    offset_set_clear(&pass->removed);
+    offset_set_clear(&pass->erased);
+    offset_set_clear(&pass->spared);
+    /* The queues do not miss the records below the log start offset. */
+    if (req->written_bytes > 0 && (!pass->erases || partition_has_removals(p)))
         partition_note_compacted(p);
     pass->cb(pass, status);
 }
 
-void reclaim_start(struct pass *pass)
+/* Moves the replica's work to the pass, and returns the offset below which it rewrites. */
+static int64_t take_work(struct pass *pass)
 {
     struct partition *p = pass->partition;
     offset_set_move(&pass->removed, &partition_modify_removals(p)->reclaimable);
     offset_set_move(&pass->erased, &partition_modify_removals(p)->erasable);
     pass->thorough_end = partition_removals(p)->thorough_end;
     partition_modify_removals(p)->thorough_end = 0;
-    pass->rewrite = pass_rewrite_request(pass, below_offset(p));
+    return below_offset(p);
+}
+
+void reclaim_start(struct pass *pass)
+{
+    struct partition *p = pass->partition;
+    pass->erases = erasure_awaits_pass(p);
+    pass->rewrite = pass_rewrite_request(pass, pass->erases ? erasure_begin_pass(pass) : take_work(pass));
     pass->rewrite.filter = judge;
     pass->rewrite.is_unaffected = is_unaffected;
     pass->phase = PASS_REWRITING;

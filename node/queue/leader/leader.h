@@ -43,6 +43,7 @@ struct leader {
     int64_t checked_end;
     int64_t inherited_end;            /* The records below it stay until a queue has consumed them. */
     uint64_t checks, checks_ns;       /* The checks of one loop iteration, and its time. */
+    int64_t erasure_end;              /* A relocation frees the settled records below it at any cost. */
     struct time_search *start_search; /* For the queues with `start-time`. */
 
     struct pace pace; /* For the passes of a log that has many queues. */

@@ -174,13 +174,27 @@ static int64_t prefix_end(const struct served_queue *q)
 
 /* Returns the end of the records that may be settled. Those of a higher priority, and those that were taken
  * up out of order, can lie behind a message at which a cursor waits. */
-static int64_t settled_end(const struct served_queue *q)
+static int64_t settled_end(const struct queue_log *log, const struct queue_state *s)
 {
-    const struct queue_log *log = q->leader->log;
     const struct range *last =
-        range_set_previous(&q->state->skipped, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX});
-    return min_i64(max_i64(queue_state_highest_cursor(q->state), last != NULL ? last->end : 0),
+        range_set_previous(&s->skipped, RANGES_BY_OFFSET, &(struct range){.first = INT64_MAX});
+    return min_i64(max_i64(queue_state_highest_cursor(s), last != NULL ? last->end : 0),
                    log->ops->stable_offset(log));
+}
+
+/* Returns the number of settled records behind the oldest needed one: those that are taken up and not open.
+ */
+static int64_t count_pinned(const struct queue_log *log, const struct queue_state *s)
+{
+    const int64_t cursor = queue_state_lowest_cursor(s);
+    const int64_t taken_up = queue_log_distance(log, oldest_live_offset(s), cursor) + s->passed - cursor +
+                             (int64_t)s->skipped.messages - (int64_t)s->deferred;
+    return max_i64(taken_up - (int64_t)s->open.messages, 0);
+}
+
+int64_t relocation_pinned_end(const struct queue_log *log, const struct queue_state *s)
+{
+    return count_pinned(log, s) > 0 ? settled_end(log, s) : 0;
 }
 
 /* Returns the number of ready messages up to which a relocation opens the backlog. Deliveries need the rest
@@ -255,11 +269,21 @@ static int64_t count_freeable(const struct served_queue *q)
     return !is_deferred || ends_late(q, s->spans[0].last.due_ms) ? settled : 0;
 }
 
+/* Returns the number of settled records that an erasure may await. Without any, the erasure ends. */
+static int64_t count_erasable(struct served_queue *q)
+{
+    struct leader *l = q->leader;
+    const int64_t count = oldest_live_offset(q->state) < l->erasure_end ? count_pinned(l->log, q->state) : 0;
+    if (count == 0)
+        l->erasure_end = 0;
+    return count;
+}
+
 /* Starts a survey if a message of the prefix is still unsettled after a watch. */
 static void consider_survey(struct served_queue *q)
 {
     struct relocation *c = &q->relocation;
-    int64_t settled = count_freeable(q);
+    int64_t settled = max_i64(count_freeable(q), count_erasable(q));
     if (settled == 0)
         return;
     uint64_t now_ns = env_now_ns(q->leader->log->env);
@@ -270,11 +294,12 @@ static void consider_survey(struct served_queue *q)
     } else if (c->phase == RELOCATION_WATCHING && oldest_live_offset(q->state) < c->end) {
         *c = (struct relocation){.phase = RELOCATION_SURVEYING,
                                  .offset = oldest_live_offset(q->state),
-                                 .end = settled_end(q),
+                                 .end = settled_end(q->leader->log, q->state),
                                  .settled = settled};
     } else {
-        *c = (struct relocation){
-            .phase = RELOCATION_WATCHING, .end = settled_end(q), .paused_until_ns = now_ns + watch_ns(q)};
+        *c = (struct relocation){.phase = RELOCATION_WATCHING,
+                                 .end = settled_end(q->leader->log, q->state),
+                                 .paused_until_ns = now_ns + watch_ns(q)};
         leader_wake_in(q->leader, watch_ns(q));
     }
 }
@@ -295,8 +320,8 @@ static void survey(struct served_queue *q)
         c->read_bytes += record.encoded.size;
         if (verdict != SETTLED)
             c->waiting_bytes += record.encoded.size;
-        else if (c->read_bytes >= limits_of(q)->min_bytes &&
-                 c->waiting_bytes * FREED_PER_COPIED < c->read_bytes)
+        else if (c->offset <= q->leader->erasure_end || (c->read_bytes >= limits_of(q)->min_bytes &&
+                                                         c->waiting_bytes * FREED_PER_COPIED < c->read_bytes))
             c->goal = c->offset;
     }
     if (c->goal > 0) {

@@ -3,15 +3,21 @@
 #include "node/queue/log/batch_walk.h"
 #include "proto/util/minmax.h"
 
+/* An erasure removes the records below the log start offset from a batch that spans it. */
+static bool lacks_records(const struct stable_read *read, const struct batch_header *header)
+{
+    const int64_t end = batch_next_offset(header);
+    return batch_is_thinned(header) && offset_set_skip(read->skips, header->base_offset) < end &&
+           header->record_count < end - max_i64(header->base_offset, read->start_offset);
+}
+
 bool holes_are_possible(const struct stable_read *read)
 {
     struct batch_walk walk = {.slices = read->slices, .count = read->count};
     struct batch_header header;
     int64_t end = read->offset;
     for (struct slice batch; batch_walk_next(&walk, &header, &batch); end = batch_next_offset(&header))
-        if (header.base_offset > offset_set_skip(read->skips, end) ||
-            (batch_is_thinned(&header) &&
-             offset_set_skip(read->skips, header.base_offset) < batch_next_offset(&header)) ||
+        if (header.base_offset > offset_set_skip(read->skips, end) || lacks_records(read, &header) ||
             batch_is_transactional(&header))
             return true;
     return false;

@@ -17,6 +17,7 @@ struct stable_read {
     bool (*is_aborted)(void *data, const struct batch_header *header);
     void *data;
     const struct offset_set *skips; /* partition_skips. These offsets become a skip instead of a hole. */
+    int64_t start_offset;           /* Of the log. */
 };
 
 /* Returns true if the read has a missing or thinned batch, or a batch of a transaction. Otherwise the engine

@@ -43,6 +43,9 @@ struct queue_log_listener {
     /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,
      * and a private log is trimmed up to it. */
     int64_t (*held_offset)(void *data);
+    /* These two work like those of struct partition_extension. Only a private partition calls them. */
+    int64_t (*settled_end)(void *data);
+    void (*release_below)(void *data, int64_t offset);
     void (*add_kept)(void *data, struct kept_entries *kept); /* Adds its own to `kept`. May be NULL. */
     /* Returns true if committed state needs one of the offsets from `first` to before `end`. Only a log with
      * `has_gaps` asks. */

@@ -189,6 +189,7 @@ bool stream_catalog_remove(struct stream_catalog *c, int64_t offset, char name[S
     if (m.previous < 0 && m.next < 0) {
         btree_delete(&c->by_name, name_key(name));
         c->subjects--;
+        c->has_remnants = true;
     } else {
         unsigned char *totals = cell_change(&subject);
         set(totals, COUNT, get(totals, COUNT) - 1);

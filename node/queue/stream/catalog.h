@@ -16,6 +16,7 @@ struct stream_catalog {
     /* These two describe the first message, after stream_catalog_find_first and until the next change. */
     int64_t first_offset, first_time_us;
     bool knows_first;
+    bool has_remnants; /* The pages may have the name of a subject that is gone. */
 };
 
 /* The names in these two structs are valid until the step ends or changes the catalog. */

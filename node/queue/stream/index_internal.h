@@ -67,7 +67,7 @@ struct intake {
     struct log_scan scan;
     int64_t end_offset; /* The records below it are in `records` or in the catalog. */
     int64_t last_time_us;
-    int64_t delayed_end; /* The offset after the last record with a due time, or 0. */
+    int64_t delayed_end;          /* The offset after the last record with a due time, or 0. */
     struct offset_set unreadable; /* The records that cannot be parsed, which the catalog lacks. */
     struct bytes last_id;
     bool counts_as_memory; /* Applies to all sizes in `records` and in the catalog. */
@@ -124,9 +124,10 @@ struct stream_index {
     uint64_t timer_ms;
     struct pace pace;
 
-    bool is_open;   /* The topic is indexed. */
-    bool has_pager; /* It has been at some time. */
-    bool is_loaded; /* The next five fields are valid. */
+    bool is_open;    /* The topic is indexed. */
+    bool must_erase; /* The next step rebuilds the index (stream_index_erase). */
+    bool has_pager;  /* It has been at some time. */
+    bool is_loaded;  /* The next five fields are valid. */
     struct stream_catalog catalog;
     int64_t end_offset; /* The catalog has the records below this offset. */
     int64_t floor;      /* All records below this offset are removed. */

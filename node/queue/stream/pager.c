@@ -2,8 +2,8 @@
 #include "node/queue/stream/pager_file.h"
 
 #include "node/base/assert.h"
-#include "node/env/thresholds.h"
 #include "node/env/pace.h"
+#include "node/env/thresholds.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -146,6 +146,7 @@ static bool is_write(const struct pager_job *job)
 static void start_job(struct pager_job *job, void (*done)(struct env_work *work))
 {
     job->is_started = true;
+    job->pager->may_have_files |= is_write(job);
     if (is_write(job))
         job->pager->callbacks->hold(job->pager);
     env_work(job->env, &job->work, pager_job_run, done);
@@ -526,14 +527,19 @@ void pager_reset(struct pager *p, size_t page_size)
     discard_memory(p);
     p->page_size = page_size;
     p->wants_removal = true;
+    p->may_have_files = false;
     start_wanted_job(p);
 }
 
 void pager_open(struct pager *p, struct page_cache *c, const char *directory, uint64_t id,
                 const struct pager_callbacks *callbacks)
 {
-    *p = (struct pager){
-        .page_size = PAGE_SIZE_SMALL, .cache = c, .directory = directory, .id = id, .callbacks = callbacks};
+    *p = (struct pager){.page_size = PAGE_SIZE_SMALL,
+                        .cache = c,
+                        .directory = directory,
+                        .id = id,
+                        .callbacks = callbacks,
+                        .may_have_files = true};
     list_init(&p->dirty);
     list_init(&p->writing);
     list_init(&p->dirty_node);

@@ -54,8 +54,9 @@ struct pager_callbacks {
 };
 
 struct pager {
-    size_t page_size; /* Read-only, like the next four fields. */
+    size_t page_size; /* Read-only, like the next five fields. */
     size_t dirty_pages;
+    bool may_have_files;
     bool is_loading;   /* No page may be used. */
     bool is_damaged;   /* A page was unreadable. The owner must reset the pager. */
     struct bytes root; /* After a load: the owner's part of the checkpoint, or empty if there is none. */

@@ -181,6 +181,7 @@ static int remove_files(const struct pager_job *job)
     char path[PATH_MAX];
     if (env_remove(job->env, path_of(job, CHECKPOINT_NAME, path)) == 0)
         env_dir_sync(job->env, job->directory);
+    env_remove(job->env, path_of(job, TEMPORARY_NAME, path));
     env_remove(job->env, path_of(job, PAGES_NAME, path));
     return 0;
 }

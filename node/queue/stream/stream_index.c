@@ -20,6 +20,7 @@ enum {
     SMALL_CACHE_BYTES = 16 * PAGE_SIZE_SMALL,
     FIFO_KEPT_BYTES = 4096,
     MARK_SIZE = 32,
+    QUICK_REBUILD_PAGES = 1024,
 };
 
 void fifo_pop(struct fifo *f, size_t size)
@@ -242,12 +243,14 @@ static bool prepare_catalog(struct stream_index *x)
         intake_rebuild(x, x->pager.page_size, "its files are damaged");
     } else if (!x->is_loaded) {
         intake_load(x);
+        x->catalog.has_remnants = true; /* A checkpoint does not record that. */
         check_against_log(x);
     }
     if (x->intake.loaded_end_offset > 0 && x->intake.loaded_term < lost_term(x))
         intake_rebuild(x, PAGE_SIZE_SMALL, "it is older than a loss of records");
-    if (x->intake.counts_as_memory != x->config->counts_as_memory)
+    if (x->intake.counts_as_memory != x->config->counts_as_memory || x->must_erase)
         intake_rebuild(x, x->pager.page_size, NULL);
+    x->must_erase = false;
     x->floor = max_i64(x->floor, partition_first_offset(x->partition));
     return true;
 }
@@ -360,6 +363,22 @@ void index_wake_within(struct stream_index *x, uint64_t delay_ms)
         return;
     x->timer_ms = due_ms;
     env_timer_start(x->log->env, &x->timer, delay_ms * NS_PER_MS, on_timer);
+}
+
+/* Free space, former versions of pages and the keys of inner pages all keep names, so the files must go. */
+bool stream_index_erase(struct stream_index *x, bool may_delay)
+{
+    if (!x->is_open || !x->pager.may_have_files ||
+        (!partition_has_removals(x->partition) && partition_first_offset(x->partition) == 0) ||
+        (x->is_loaded && !x->catalog.has_remnants))
+        return true;
+    if (!x->is_loaded ||
+        (!may_delay && pager_page_count(&x->pager) >
+                           env_threshold(x->log->env, THRESHOLD_SIDE_RUN, QUICK_REBUILD_PAGES, 4)))
+        return false;
+    x->must_erase = true;
+    index_wake(x);
+    return true;
 }
 
 /* ---- events ---- */

@@ -28,6 +28,9 @@ struct stream_index *stream_index_create(struct stream_indexes *shared, struct p
 /* The replica must have closed. The callbacks of the remaining calls run inside this function. */
 void stream_index_destroy(struct stream_index *index);
 
+/* Implements `erase_index` of struct partition_extension. */
+bool stream_index_erase(struct stream_index *index, bool may_delay);
+
 /* Works like stream_call_start. */
 int stream_index_call(struct stream_index *index, struct stream_call *call,
                       const struct stream_request *request,

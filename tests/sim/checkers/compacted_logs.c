@@ -4,6 +4,7 @@
 #include "node/partition/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/crc32c.h"
+#include <stdlib.h>
 
 static void raise_to(int64_t *offset, int64_t other)
 {
@@ -52,6 +53,20 @@ void compacted_range_add(struct compacted_range *range, const struct partition *
                                        : p->cleaner.state.target_offset);
     if (partition_start_offset(p) > 0)
         raise_to(&range->marker_offset, p->cleaner.state.horizon_offset);
+}
+
+/* The metadata log and the internal topics lose all records of their sealed segments. */
+void compacted_range_add_erased(struct compacted_range *range, const struct partition *p,
+                                const struct log *log)
+{
+    size_t count;
+    struct log_segment_summary *segments = log_summarize(log, &count);
+    const int64_t end =
+        p != NULL && p->machine == NULL ? partition_start_offset(p) : segments[count - 1].base_offset;
+    free(segments);
+    if (end > 0)
+        range->target_offset = INT64_MAX;
+    raise_to(&range->start_offset, end);
 }
 
 static uint32_t add_record(uint32_t crc, const struct record *r)

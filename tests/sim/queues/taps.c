@@ -188,6 +188,18 @@ static int64_t on_held_offset(void *data)
     return t->listener->held_offset(t->engine);
 }
 
+static int64_t on_settled_end(void *data)
+{
+    const struct log_tap *t = data;
+    return t->listener->settled_end(t->engine);
+}
+
+static void on_release_below(void *data, int64_t offset)
+{
+    const struct log_tap *t = data;
+    t->listener->release_below(t->engine, offset);
+}
+
 static void on_compacted(void *data)
 {
     const struct log_tap *t = data;
@@ -278,6 +290,8 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .settled_end = on_settled_end,
+    .release_below = on_release_below,
     .compacted = on_compacted,
     .is_held = on_is_held,
     .leading = on_leading,

@@ -100,6 +100,14 @@ bool run_has_remote(const struct run_options *o)
     return run_has_backup(o) && !o->judges_pauses && !o->has_clients_ahead && o->seed / 11 % 2 == 0;
 }
 
+/* Returns true if the erasure deadline is so short that rounds and sweeps meet the faults. */
+bool run_has_erasure(const struct run_options *o)
+{
+    if (!is_mixed(o))
+        return is_between(o->sabotage, SABOTAGE_ERASURE_SKIPS_WAL, SABOTAGE_ERASURE_UNSEALED);
+    return !o->judges_pauses && o->seed % 4 == 1;
+}
+
 /* Returns the number of native group members. By default, a run with a deliberate bug (sabotage) has none. */
 unsigned run_member_count(const struct run_options *o)
 {
@@ -469,7 +477,7 @@ void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options 
 void run_expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
 {
     bool needs_wal = is_between(sabotage, SABOTAGE_WAL_NOT_SYNCED, SABOTAGE_WAL_LOSS_IGNORED) ||
-                     sabotage == SABOTAGE_DOUBT_IGNORED;
+                     sabotage == SABOTAGE_DOUBT_IGNORED || sabotage == SABOTAGE_ERASURE_SKIPS_WAL;
     if (needs_wal && o->wal_bytes == 0)
         o->wal_bytes = 1024 * 1024;
     /* The records of removed entries and of rolls must stay in the WAL until the next restart. */

@@ -27,6 +27,7 @@ bool run_has_schemas(const struct run_options *o);
 bool run_has_migration(const struct run_options *o);
 bool run_has_transactions(const struct run_options *o);
 bool run_has_compaction(const struct run_options *o);
+bool run_has_erasure(const struct run_options *o);
 bool run_has_api(const struct run_options *o);
 bool run_has_membership(const struct run_options *o);
 bool run_is_secure(const struct run_options *o);

@@ -34,6 +34,7 @@ static struct sim_storage_options draw_storage(struct run *r)
     if (sim_random(r->sim, 3) == 0)
         o.open_segments = 1 + (unsigned)sim_random(r->sim, 4);
     run_expose_sabotage(&o, r->options->sabotage);
+    o.erasure_deadline_ms = run_has_erasure(r->options) ? ERASURE_AUDIT_DEADLINE_MS : 0;
     return o;
 }
 

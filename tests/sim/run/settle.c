@@ -279,6 +279,6 @@ void run_audit_events(struct run *r)
 
 void run_settle(struct run *r)
 {
-    run_phases(
-        r, (void (*const[])(struct run *)){heal, await_answers, converge, audit, await_audit_trail, NULL});
+    run_phases(r, (void (*const[])(struct run *)){heal, await_answers, converge, audit, await_audit_trail,
+                                                  erasure_audit, NULL});
 }

@@ -188,6 +188,7 @@ static void test_metric_checks_follow_their_metrics(void **state)
         {"memory_high", "flotilla_memory_resident_bytes", "flotilla_memory_limit_bytes", 80, 81, false},
         {"replica_move_stuck", "flotilla_moves_stuck", "unused", 0, 1, false},
         {"tombstones_held", "flotilla_cleaner_held_partitions", "unused", 0, 1, false},
+        {"erasure_overdue", "flotilla_erasure_overdue", "unused", 0, 1, false},
         {"transaction_overdue", "flotilla_transaction_overdue_seconds", "unused", 5, 6, false},
         {"issuer_unreachable", "flotilla_oauth_keys", "unused", 1, 0, false},
         {"issuer_unreachable", "flotilla_oauth_key_fetch_failures_total", "unused", 0, 1, true},

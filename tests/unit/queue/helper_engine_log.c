@@ -277,7 +277,7 @@ static void on_read(struct env_timer *timer)
     struct slice *filled =
         holes_fill(&(struct stable_read){job.offset, slices, count,
                                          job.read->is_uncommitted ? is_never_aborted : is_aborted, r,
-                                         &(struct offset_set){0}},
+                                         &(struct offset_set){0}, 0},
                    &count);
     bool is_deleted = job.offset < r->start_offset;
     job.read->cb(job.read, is_deleted ? ERR_OFFSET_OUT_OF_RANGE : 0, filled, is_deleted ? 0 : count);

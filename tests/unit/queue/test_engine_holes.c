@@ -259,7 +259,7 @@ static void test_fill_of_a_long_gap_returns_consecutive_batches(void **state)
     unsigned char bytes[BATCH_HEADER_SIZE];
     batch_seal(bytes, &(struct batch_header){.base_offset = base_offset, .size = sizeof bytes});
     const struct stable_read read = {
-        7, &(struct slice){NULL, bytes, sizeof bytes}, 1, NULL, NULL, &(struct offset_set){0}};
+        7, &(struct slice){NULL, bytes, sizeof bytes}, 1, NULL, NULL, &(struct offset_set){0}, 0};
     assert_true(holes_are_possible(&read));
     unsigned count;
     struct slice *filled = holes_fill(&read, &count);
