@@ -205,10 +205,10 @@ void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason)
 }
 
 const struct record *node_notify(void *data, const struct subscription *s, const struct queue_meta *q,
-                                 const struct record *letter)
+                                 const struct record *letter, bool *has_envelope)
 {
     struct node *n = data;
-    return n->serves_queues ? fan_out_letter(&n->service, s, q, letter) : NULL;
+    return n->serves_queues ? fan_out_letter(&n->service, s, q, letter, has_envelope) : NULL;
 }
 
 void node_describe_space(void *data, char *text, size_t size)

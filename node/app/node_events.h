@@ -28,7 +28,7 @@ void node_on_exclusive_queue_lost(void *data, uint64_t session_id);
 void node_on_queue_unused(void *data, uint64_t queue_id, uint64_t cause_version);
 void node_on_copy_declined(void *data, uint64_t queue_id, const char *reason);
 const struct record *node_notify(void *data, const struct subscription *s, const struct queue_meta *q,
-                                 const struct record *letter);
+                                 const struct record *letter, bool *has_envelope);
 void node_describe_space(void *data, char *text, size_t size);
 void node_on_cluster_started(void *data, const struct error *error);
 void node_on_expelled(void *data, int status, const char *reason);

@@ -366,10 +366,10 @@ static void declined(void *data, uint64_t queue_id, const char *reason)
 }
 
 static const struct record *notify(void *data, const struct subscription *s, const struct queue_meta *q,
-                                   const struct record *letter)
+                                   const struct record *letter, bool *has_envelope)
 {
     const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
-    return o->notify != NULL ? o->notify(o->data, s, q, letter) : NULL;
+    return o->notify != NULL ? o->notify(o->data, s, q, letter, has_envelope) : NULL;
 }
 
 static bool hold_yields(void *data, uint64_t log_id, uint64_t queue_id)

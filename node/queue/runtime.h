@@ -45,7 +45,7 @@ struct queue_runtime_options {
     /* These work like the callbacks of that struct, and may be NULL. */
     void (*declined)(void *data, uint64_t queue_id, const char *reason);
     const struct record *(*notify)(void *data, const struct subscription *s, const struct queue_meta *q,
-                                   const struct record *letter);
+                                   const struct record *letter, bool *has_envelope);
     void *data;
 };
 

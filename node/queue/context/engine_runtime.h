@@ -76,7 +76,7 @@ struct queue_engine_runtime {
     void (*declined)(void *data, uint64_t queue_id, const char *reason);
     /* Works like fan_out_letter. May be NULL. */
     const struct record *(*notify)(void *data, const struct subscription *s, const struct queue_meta *q,
-                                   const struct record *letter);
+                                   const struct record *letter, bool *has_envelope);
     /* Returns true if an attached queue's `hold` has no effect now. May be NULL. */
     bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id);
     /* Works like queue_link_backlog_bytes. May be NULL. */

@@ -34,8 +34,11 @@ static struct leg *first_leg(const struct move_target *target)
 }
 
 /* Puts `m->letter` into the envelope of the leg's subscription, which may have been removed since. */
-static int wrap(struct mover *m, const struct leg *leg, const char *vhost)
+static int wrap(struct mover *m, const struct leg *leg)
 {
+    if (leg->is_advisory || leg_wrapping_queue(leg) == NULL)
+        return 0;
+    const char *vhost = metadata_queue_by_id(mover_metadata(m), leg->move->key.queue_id)->vhost;
     struct subscription removed = {
         .vhost = vhost, .topic = leg->subscription, .queue = leg_wrapping_queue(leg)};
     const struct subscription *s =
@@ -60,12 +63,11 @@ static int compose(struct mover *m, const struct leg *leg)
         return RECORD_LOADING; /* The metadata is behind, or a deletion is about to end the leg. */
     if (leg->is_advisory)
         return move_advisory_compose(m, &departure, source);
-    int status = mover_compose(m, (struct letter_input){.departure = &departure,
-                                                        .queue = source->name,
-                                                        .envelope = &move->envelope,
-                                                        .target = target,
-                                                        .delay = leg->delay});
-    return status == 0 && leg_wrapping_queue(leg) != NULL ? wrap(m, leg, source->vhost) : status;
+    return mover_compose(m, (struct letter_input){.departure = &departure,
+                                                  .queue = source->name,
+                                                  .envelope = &move->envelope,
+                                                  .target = target,
+                                                  .delay = leg->delay});
 }
 
 static bool may_await_advisory(const struct mover *m, const struct move *move)
@@ -140,7 +142,7 @@ static void build_batch(struct mover *m, const struct move_target *target, struc
         const struct leg *leg = LIST_ITEM(node, struct leg, node);
         if (leg->sequence > committed->last_sequence ||
             leg->sequence != first->sequence + (uint64_t)builder->count ||
-            reopening_queue_id(m, leg) != queue_id || compose(m, leg) != 0)
+            reopening_queue_id(m, leg) != queue_id || compose(m, leg) != 0 || wrap(m, leg) != 0)
             return;
         const struct record *r = &m->letter.record;
         batch_builder_add(builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
@@ -218,6 +220,8 @@ void move_send_plan(struct mover *m)
             mover_wake(m);
             return;
         }
+        if (!mover_pay(m))
+            return;
         struct move_target *target = LIST_ITEM(list_first(busy), struct move_target, node);
         list_remove(&target->node);
         list_push(busy, &target->node);

@@ -39,8 +39,7 @@ static void on_turn(struct pace *pace)
     mover_wake(m);
 }
 
-/* Returns true if the mover may visit another departure. Otherwise its turn schedules a plan. */
-static bool pay(struct mover *m)
+bool mover_pay(struct mover *m)
 {
     m->pace.owner = m->log->turn_owner;
     if (m->unpaid_cost > UNPAID_COST_MAX && pace_spend(m->log->env, &m->pace, m->unpaid_cost, on_turn))
@@ -85,7 +84,7 @@ static unsigned advance(struct mover *m, struct sweep *sweep)
             move_table_move(&m->ahead, (struct move_key){sweep->queue_id, departure.offset});
         if (move != NULL && !sm_is(&move->state, MOVE_NEEDS_ROUTE))
             sweep->futile_visits++;
-        else if (!pay(m) || move_route_visit(m, &departure, source, NULL) != VISIT_DONE)
+        else if (!mover_pay(m) || move_route_visit(m, &departure, source, NULL) != VISIT_DONE)
             return visits;
         sweep->offset = departure.offset + 1;
     }
@@ -170,7 +169,7 @@ static bool drain_one(struct mover *m, struct wait_list *list)
     }
     const struct queue_meta *source = metadata_queue_by_id(mover_metadata(m), key.queue_id);
     const enum visit visit =
-        source != NULL && pay(m) ? move_route_visit(m, &departure, source, list) : VISIT_LATER;
+        source != NULL && mover_pay(m) ? move_route_visit(m, &departure, source, list) : VISIT_LATER;
     if (visit == VISIT_PASSED_OVER)
         list->cursor = key.offset + 1;
     else if (visit == VISIT_NO_ROOM)
@@ -203,7 +202,7 @@ static void drain_lists(struct mover *m)
             mover_wake(m);
             return;
         }
-        if (!pay(m))
+        if (!mover_pay(m))
             return;
         struct wait_list *list = LIST_ITEM(list_first(lists), struct wait_list, node);
         list_remove(&list->node);
@@ -243,7 +242,7 @@ static void withdraw_legs(struct mover *m, struct move_target *target)
 {
     if (mover_now_ms(m) < target->progress.recheck_ms)
         return;
-    while (pay(m)) {
+    while (mover_pay(m)) {
         const enum visit visit = move_route_withdraw(m, target);
         if (visit != VISIT_DONE && visit != VISIT_LATER)
             target->progress.recheck_ms = mover_now_ms(m) + RECHECK_MS;

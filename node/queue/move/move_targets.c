@@ -20,7 +20,6 @@
 
 enum {
     LEG_COST = 500,
-    PARSE_BYTE_COST = 20,
     LEG_BYTES = 16, /* About the size of a leg in a state entry. */
     /* Messages without a key go to the same partition in runs of this length, which makes larger batches. */
     KEYLESS_RUN = 64,
@@ -333,8 +332,7 @@ static struct route_target route_subscription(struct mover *m, struct route_requ
         return (struct route_target){.verdict = ROUTE_REJECT};
     const bool is_undecided = index >= walk->subscription_count - walk->undecided_subscriptions;
     const struct record *copy = is_undecided || topic_denies(m, s) ? NULL : mover_notify(m, s, q);
-    m->unpaid_cost += LEG_COST + chosen_count(m) + (s->is_raw ? 0 : request.size * PARSE_BYTE_COST) +
-                      policy_rules_cost(q->access_rules);
+    m->unpaid_cost += LEG_COST + chosen_count(m) + policy_rules_cost(q->access_rules);
     request.permits = allows_source; /* The queue's Policy sees the topic as the sender. */
     if (copy != NULL) {
         request.record = copy;

@@ -258,6 +258,20 @@ enum letter_target mover_target_of(const struct mover *m, uint64_t log_id)
     return has_rules && topic_has_subjects(topic) ? LETTER_TO_GUARDED_SUBJECTS : LETTER_TO_TOPIC;
 }
 
+const struct record *mover_notify(struct mover *m, const struct subscription *s, const struct queue_meta *q)
+{
+    enum { ENVELOPE_BYTE_COST = 20, HEADER_COST = 100 };
+    const struct record *r = &m->letter.record;
+    const bool had_envelope = m->has_envelope;
+    if (m->runtime->notify == NULL)
+        return NULL;
+    const struct record *copy = m->runtime->notify(m->runtime->data, s, q, r, &m->has_envelope);
+    m->unpaid_cost += HEADER_COST * r->header_count;
+    if (m->has_envelope && !had_envelope)
+        m->unpaid_cost += ENVELOPE_BYTE_COST * (copy != NULL ? copy->value_size : r->value_size);
+    return copy;
+}
+
 int mover_compose(struct mover *m, struct letter_input input)
 {
     enum { KEPT_HEADERS_MAX = 256 }; /* Each log has a mover, so none may keep a large array. */
@@ -281,6 +295,7 @@ int mover_compose(struct mover *m, struct letter_input input)
     input.is_from_topic = !m->log->is_private;
     input.partition = m->log->partition;
     letter_compose(&m->letter, &input);
+    m->has_envelope = false;
     run_reader_close(&reader);
     if (m->letter.capacity > KEPT_HEADERS_MAX)
         env_defer(m->log->env, &m->release_letter, on_release_letter);

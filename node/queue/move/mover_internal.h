@@ -55,7 +55,8 @@ struct mover {
     struct route_result route; /* The result of the last route_message. */
     struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
-    uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */
+    uint64_t unpaid_cost; /* Of the work so far, which the next visit or frame waits for. */
+    bool has_envelope;    /* See fan_out_letter. It refers to `letter`. */
     uint64_t next_warning_ms;
     struct bytes copies, legs; /* The memory of move_route.c. */
 
@@ -109,12 +110,8 @@ static inline void mover_wake(const struct mover *m)
 {
     m->engine.wake(m->engine.data);
 }
-/* Passes `m->letter` to the runtime's `notify`. */
-static inline const struct record *mover_notify(const struct mover *m, const struct subscription *s,
-                                                const struct queue_meta *q)
-{
-    return m->runtime->notify != NULL ? m->runtime->notify(m->runtime->data, s, q, &m->letter.record) : NULL;
-}
+/* Passes `m->letter` to the runtime's `notify`, and adds that work to `m->unpaid_cost`. */
+const struct record *mover_notify(struct mover *m, const struct subscription *s, const struct queue_meta *q);
 /* Applies to `ahead` the operations that were appended to `operations` since the last call. */
 void mover_apply_ahead(struct mover *m);
 /* Returns true if the plan may record more. Otherwise it schedules another plan. */
@@ -198,6 +195,9 @@ enum visit move_route_withdraw(struct mover *m, struct move_target *target);
 
 /* ---- move_sweep.c ---- */
 
+/* Returns true if the mover may visit another departure or build another frame. Otherwise its turn schedules
+ * a plan. */
+bool mover_pay(struct mover *m);
 void move_sweep_plan(struct mover *m);
 /* Makes the sweeps visit every departure again, because one that they have passed needs a route. */
 void move_sweep_restart(struct mover *m);

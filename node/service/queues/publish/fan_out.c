@@ -401,7 +401,8 @@ static bool may_receive(struct service *service, const struct subscription *s, c
 }
 
 const struct record *fan_out_letter(struct service *service, const struct subscription *s,
-                                    const struct queue_meta *q, const struct record *letter)
+                                    const struct queue_meta *q, const struct record *letter,
+                                    bool *has_envelope)
 {
     struct notifier *n = service->extensions.notifier;
     if (n == NULL)
@@ -411,7 +412,9 @@ const struct record *fan_out_letter(struct service *service, const struct subscr
         return NULL;
     if (q != NULL && s->is_raw)
         return letter;
-    n->measure(n, letter, s, true);
+    if (!*has_envelope)
+        n->measure(n, letter, s, true);
+    *has_envelope = true;
     return n->wrap(n, letter, s);
 }
 

@@ -47,8 +47,12 @@ uint64_t fan_out_held_queue_key(const struct subscription *s);
 
 /* Returns a dead letter in the form in which the queue stores it for the subscription, or NULL if a publish
  * could not reach the queue either. It is valid until the next call of the notifier. If `q` is NULL, the
- * letter was admitted earlier, and the call fails only without a notifier. */
+ * letter was admitted earlier, and the call fails only without a notifier.
+ *
+ * The first call that wraps the letter sets `*has_envelope`. Further calls for that letter in the same event
+ * then reuse the costly part, which all subscriptions have in common. */
 const struct record *fan_out_letter(struct service *service, const struct subscription *s,
-                                    const struct queue_meta *q, const struct record *letter);
+                                    const struct queue_meta *q, const struct record *letter,
+                                    bool *has_envelope);
 
 #endif
