@@ -1,5 +1,5 @@
 /* Shares of the replicated tables whose entries outlive their requests: groups, transactions and schemas
- * (docs/reference/shares.md). The metadata itself limits stored definitions (metadata/shares/holdings.h).
+ * (docs/reference/shares.md). The metadata itself limits stored definitions (metadata/queues/holdings.h).
  *
  * Each node remembers the entries that it has admitted for each user, including those that are not committed
  * yet. It adds what the table itself attributes to the user, which outlasts a restart or a new coordinator,

@@ -32,7 +32,7 @@ struct cluster_op {
     /* The user who asks, if shares apply to it (docs/reference/shares.md), or NULL. It is copied too. */
     const char *requester;
     /* For a change of a definition without a requester: it need not fit into the share of the definition's
-     * own account either (metadata/shares/holdings.h). creators_charge sets both fields. */
+     * own account either (metadata/queues/holdings.h). creators_charge sets both fields. */
     bool is_unlimited;
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
     /* For creating a topic, and for altering a topic, a queue or an exchange. It is copied too. */

@@ -1,8 +1,8 @@
 /* Applies a user's share to the size of its groups; see group_fair_share.h. */
 #include "node/service/groups/group_fair_share.h"
 #include "node/cluster/metadata/metadata_limits.h"
+#include "node/cluster/metadata/queues/holdings.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
-#include "node/cluster/metadata/shares/holdings.h"
 #include "node/config/core_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/security/fair_pool.h"

@@ -89,7 +89,7 @@ struct queue_meta {
     /* The compiled access-policy and redrive-allow-policy (node/security/access_policy.h). Each may be NULL.
      */
     struct policy_rules *access_rules, *redrive_rules;
-    uint64_t charged_to; /* See shares/holdings.h. */
+    uint64_t charged_to; /* See queues/holdings.h. */
     uint64_t changed;    /* The metadata_queues_version in which the queue last changed. */
     /* The cluster's time at the creation and at the last change of a setting or a label. */
     int64_t created_ms, changed_ms;

@@ -2,9 +2,9 @@
  * links and the effective settings are derived, and are not part of a snapshot. */
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/holdings.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
-#include "node/cluster/metadata/shares/holdings.h"
 #include "node/env/sabotage.h"
 #include "proto/amqp/policy.h"
 #include "proto/error.h"

@@ -113,7 +113,7 @@ struct queue_tables {
     bool hides_deletions;                  /* Only for SABOTAGE_DELETION_UNNOTICED. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
     size_t bytes;                          /* The total size of the records. */
-    struct sorted_set holdings;            /* Only shares/holdings.c changes this field and the previous. */
+    struct sorted_set holdings;            /* Only queues/holdings.c changes this field and the previous. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
     size_t receipt_count;
 };

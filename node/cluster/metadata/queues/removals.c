@@ -1,9 +1,9 @@
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/holdings.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/streams.h"
-#include "node/cluster/metadata/shares/holdings.h"
 #include "proto/error.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

@@ -3,9 +3,9 @@
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/loss_table.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/holdings.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/cluster/metadata/shares/holdings.h"
 #include "node/security/fair_pool.h"
 #include "proto/util/minmax.h"
 #include <string.h>
@@ -43,11 +43,6 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
         [LIMIT_CORES] = m->node_count,
         [LIMIT_PARTITIONS] = m->partition_count,
         [LIMIT_VHOSTS] = t->vhosts.count,
-        [LIMIT_QUEUES] = t->queues.count,
-        [LIMIT_EXCHANGES] = t->exchange_count,
-        [LIMIT_BINDINGS] = t->binding_count,
-        [LIMIT_GROUP_SETTINGS] = t->groups.count,
-        [LIMIT_STORED_DEFINITION_BYTES] = t->bytes,
         [LIMIT_USERS] = m->access->users.count,
         [LIMIT_ACCESS_KEYS] = m->access->keys.count,
         [LIMIT_ACLS] = acl_table_count(m->access->acls),
@@ -89,7 +84,7 @@ uint64_t metadata_usage(const struct metadata *m, enum limit_id id, int64_t now_
     case LIMIT_USER_PERMISSIONS:
         return most_permissions(&m->access->permissions);
     default:
-        return totals[id];
+        return totals[id] + holdings_total(m, id);
     }
 }
 

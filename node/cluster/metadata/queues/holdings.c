@@ -1,8 +1,7 @@
 /* Sums the records of each account, and applies the rule of security/fair_pool.h; see holdings.h. */
-#include "node/cluster/metadata/shares/holdings.h"
+#include "node/cluster/metadata/queues/holdings.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
-#include "node/cluster/metadata/shares/usage.h"
 #include "node/security/fair_pool.h"
 #include "node/security/user_tag.h"
 #include "proto/util/memory.h"
@@ -11,8 +10,8 @@
 
 enum resource { BYTES, QUEUES, EXCHANGES, BINDINGS, GROUPS, RESOURCES };
 
-static const enum limit_id limits[RESOURCES] = {LIMIT_STORED_DEFINITION_BYTES, LIMIT_QUEUES, LIMIT_EXCHANGES,
-                                                LIMIT_BINDINGS, LIMIT_GROUP_SETTINGS};
+static const enum limit_id shared_limits[] = {LIMIT_STORED_DEFINITION_BYTES, LIMIT_QUEUES, LIMIT_EXCHANGES,
+                                              LIMIT_BINDINGS, LIMIT_GROUP_SETTINGS};
 
 static const struct record_type {
     const ProtobufCMessageDescriptor *descriptor;
@@ -86,20 +85,32 @@ void holdings_remove(struct queue_tables *t, const ProtobufCMessage *record)
         free(sorted_set_remove(&t->holdings, &account, compare_account));
 }
 
+uint64_t holdings_total(const struct metadata *m, enum limit_id id)
+{
+    const struct queue_tables *t = m->queues;
+    const uint64_t totals[RESOURCES] = {t->bytes, t->queues.count, t->exchange_count, t->binding_count,
+                                        t->groups.count};
+    for (enum resource resource = 0; resource < RESOURCES; resource++)
+        if (shared_limits[resource] == id)
+            return totals[resource];
+    return 0;
+}
+
 /* `vacated` is what another account is about to pass to this one. */
 static struct holding_usage usage_of(const struct metadata *m, uint64_t account, enum resource resource,
                                      uint64_t vacated)
 {
     const struct holding *h = sorted_set_find(&m->queues->holdings, &account, compare_account);
     const uint64_t held = h != NULL ? h->held[resource] : 0;
-    const uint64_t others = metadata_usage(m, limits[resource], 0) - held - vacated;
-    return (struct holding_usage){held, fair_share(metadata_limit(m, limits[resource]), others, false)};
+    const uint64_t others = holdings_total(m, shared_limits[resource]) - held - vacated;
+    return (struct holding_usage){held,
+                                  fair_share(metadata_limit(m, shared_limits[resource]), others, false)};
 }
 
 struct holding_usage holdings_usage(const struct metadata *m, uint64_t account, enum limit_id id)
 {
     for (enum resource resource = 0; resource < RESOURCES; resource++)
-        if (limits[resource] == id)
+        if (shared_limits[resource] == id)
             return usage_of(m, account, resource, 0);
     return (struct holding_usage){0, UINT64_MAX};
 }

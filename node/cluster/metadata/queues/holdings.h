@@ -5,8 +5,8 @@
  * follow from the records, and a command takes its share when it is applied. The rule is therefore exact
  * across nodes and restarts, and no sender of a command can omit it: a command without a requester is charged
  * to the record's present account, and only an explicit cluster_op.is_unlimited is exempt. */
-#ifndef CLUSTER_METADATA_SHARES_HOLDINGS_H
-#define CLUSTER_METADATA_SHARES_HOLDINGS_H
+#ifndef CLUSTER_METADATA_QUEUES_HOLDINGS_H
+#define CLUSTER_METADATA_QUEUES_HOLDINGS_H
 
 #include "node/cluster/metadata/metadata_limits.h"
 
@@ -22,6 +22,9 @@ void holdings_remove(struct queue_tables *t, const ProtobufCMessage *record);
  * `allowance_bytes`. Returns 0 or ERR_TOO_LARGE. */
 int holdings_admit(const struct metadata *m, const Flotilla__MetadataCommand *command,
                    const ProtobufCMessage *before, ProtobufCMessage *after, size_t allowance_bytes);
+
+/* Returns what all accounts hold of a limit, or 0 for a limit of other tables. */
+uint64_t holdings_total(const struct metadata *m, enum limit_id id);
 
 struct holding_usage {
     uint64_t held, share; /* In the unit of the limit. */
