@@ -443,6 +443,8 @@ static void write_export(struct apply_job *job)
                  definition_title(d, title));
         apply_job_omit(job, warning);
     }
+    if (job->error.code != 0)
+        return;
     char *text = api_boolean(job->call, "rabbitmq")
                      ? rabbitmq_write(&job->current, api_string(job->call, "vhost", NULL),
                                       job->call->service->config->cluster_id, job->warnings)

@@ -5,6 +5,8 @@
  * unknown. */
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
+#include "node/cluster/metadata/queues/policies.h"
+#include "node/env/pace.h"
 #include "node/service/timestamps.h"
 #include "proto/queue/dependencies.h"
 #include "proto/queue/removal_causes.h"
@@ -21,8 +23,7 @@ enum {
     LISTED_BYTES_MAX = 64 << 20, /* Limit on the messages that one call reads. */
     MESSAGE_COST_BYTES = 256,
     SUMMARIES_MAX = 20,
-    QUEUE_STEPS = 2000,  /* The cost of deriving the settings, as in pattern_steps. */
-    SLICE_STEPS = 60000, /* Limit for a worker in one loop iteration. */
+    QUEUE_STEPS = 2000, /* The cost of deriving the settings, as in pattern_steps. */
     NEEDS_LIST = CAUSE_TTL | CAUSE_MAX_BYTES | CAUSE_MAX_ATTEMPTS,
 };
 
@@ -38,6 +39,8 @@ struct future_policy {
 struct worker {
     struct preview *preview;
     struct env_task task;
+    struct pace pace;
+    uint64_t unpaid_cost; /* Of the last queue, which the next one waits for. */
     struct inspect_req req;
     uint64_t queue_id;
     struct queue_settings after; /* Its strings are not valid. */
@@ -165,6 +168,7 @@ static bool parse_policies(struct preview *p, struct error *error)
             count += json_object_size(policies);
     p->policies = api_allocate(p->call, (count + 1) * sizeof(*p->policies));
     json_object_foreach (p->vhosts, vhost, kinds) {
+        uint64_t steps = 0;
         json_object_foreach (kinds, kind, policies) {
             json_object_foreach (policies, name, properties) {
                 struct future_policy *f = &p->policies[p->policy_count++];
@@ -174,6 +178,12 @@ static bool parse_policies(struct preview *p, struct error *error)
                 f->properties = properties;
                 if (!parse_policy(f, error))
                     return false;
+                if ((steps += pattern_steps(f->pattern)) > VHOST_PATTERNS_COST_MAX) {
+                    (void)error_set(
+                        error, ERR_INVALID_CONFIG,
+                        "the patterns of vhost '%s' would be too costly; use fewer or simpler ones", vhost);
+                    return false;
+                }
             }
         }
     }
@@ -443,19 +453,22 @@ static void on_described(struct inspect_req *req, int status)
     end_examination(w);
 }
 
+static void on_turn(struct pace *pace)
+{
+    examine_next(&container_of(pace, struct worker, pace)->task);
+}
+
 static void examine_next(struct env_task *task)
 {
     struct worker *w = container_of(task, struct worker, task);
     struct preview *p = w->preview;
     const size_t count = p->queue_ids.size / sizeof(uint64_t);
-    for (uint64_t steps = 0; p->next_queue < count && !is_overdue(p);) {
-        if (steps >= SLICE_STEPS) {
-            end_examination(w);
+    while (p->next_queue < count && !is_overdue(p)) {
+        if (!pace_spend(p->call->service->env, &w->pace, w->unpaid_cost, on_turn))
             return;
-        }
         w->queue_id = ((const uint64_t *)p->queue_ids.data)[p->next_queue++];
         const struct queue_meta *q = view_queue(p->call->session, w->queue_id);
-        steps += q != NULL ? derive(w, q) : 1;
+        w->unpaid_cost = POLICY_STEP_NS * (q != NULL ? derive(w, q) : 1);
         if (q != NULL && w->causes != 0) {
             w->req = (struct inspect_req){.data = w, .timeout_ms = EXAMINATION_MS};
             queue_describe(p->call->session, &w->req, w->queue_id, false, on_described);
@@ -537,6 +550,7 @@ static void preview_removals(struct api_call *call)
     }
     for (; p->running < WORKERS; p->running++) {
         p->workers[p->running].preview = p;
+        p->workers[p->running].pace.owner = turn_owner_of(call->session->account);
         end_examination(&p->workers[p->running]);
     }
 }

@@ -185,7 +185,8 @@ static void test_pruning_spares_transient_and_inexact_definitions(void **state)
     assert_int_equal(number("delete"), 2);
     assert_true(metadata_has_binding(metadata(), "/", &bindings[0]));
     assert_true(metadata_has_binding(metadata(), "/", &bindings[1]));
-    assert_int_equal(call(&admin, "exportDefinitions", json_object()), 0);
+    assert_int_not_equal(call(&admin, "exportDefinitions", json_object()), 0);
+    assert_int_equal(call(&admin, "exportDefinitions", json_pack("{sb}", "partial", true)), 0);
     assert_true(result_has("is omitted") && !result_has("transient"));
 }
 
