@@ -134,11 +134,21 @@ static void send_parts(struct trace *t, uint32_t percent)
 
 /* ---- steps ---- */
 
+/* What a queue's owner writes must not make a trace look complete. */
+static bool find_log(struct trace *t, struct traced_log *log, uint64_t log_id)
+{
+    const bool is_found = traced_log_find(log, &t->session, log_id);
+    if (!is_found && log->closed != NULL)
+        findings_add_problem(&t->findings, "queue %s was not searched, because its Policy denies reading it",
+                             log->closed->name);
+    return is_found;
+}
+
 static void assign_topic(void *data, const struct topic_meta *topic)
 {
     struct trace *t = data;
     struct traced_log log;
-    if (!traced_log_find(&log, &t->session, topic->partitions[0].raft_group_id))
+    if (!find_log(t, &log, topic->partitions[0].raft_group_id))
         return;
     for (; log.partition < topic->partition_count; log.partition++) {
         const struct partition_meta *p = &topic->partitions[log.partition];
@@ -154,7 +164,7 @@ static void assign_transient_queue(void *data, const struct queue_meta *q)
 {
     struct trace *t = data;
     struct traced_log log;
-    if (q->storage == QUEUE_TRANSIENT && traced_log_find(&log, &t->session, q->id | QUEUE_LOG_TRANSIENT))
+    if (q->storage == QUEUE_TRANSIENT && find_log(t, &log, q->id | QUEUE_LOG_TRANSIENT))
         assign(t, q->owner.node_id, log.id);
 }
 

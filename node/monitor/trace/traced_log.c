@@ -16,9 +16,12 @@ enum { SHOWN_BYTES_MAX = 2048, SHOWN_HEADERS_MAX = 100 };
 static void add_if_readable(void *data, const struct queue_meta *q)
 {
     struct traced_log *log = data;
-    if (q != NULL && log->queue_count < TOPIC_QUEUES_MAX && queue_check_owner(log->session, q) == 0 &&
-        permits_in_vhost(log->session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
+    if (q == NULL || log->queue_count == TOPIC_QUEUES_MAX || queue_check_owner(log->session, q) != 0)
+        return;
+    if (permits_in_vhost(log->session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
         log->queues[log->queue_count++] = q;
+    else if (denied_by_policy(log->session, ACL_READ, ACL_QUEUE, q->vhost, q->name))
+        log->closed = q;
 }
 
 bool traced_log_find(struct traced_log *log, const struct session *session, uint64_t log_id)

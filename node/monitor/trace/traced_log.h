@@ -12,9 +12,10 @@ struct traced_log {
     const struct session *session;
     uint64_t id; /* As in queue_log_id. */
     uint32_t partition;
-    int64_t first_offset;           /* Not 0 for an inbox. */
-    bool accepts_producers;         /* False for the log of a queue. */
-    const struct topic_meta *topic; /* NULL unless the user may read it. */
+    int64_t first_offset;            /* Not 0 for an inbox. */
+    bool accepts_producers;          /* False for the log of a queue. */
+    const struct topic_meta *topic;  /* NULL unless the user may read it. */
+    const struct queue_meta *closed; /* One that only its Policy keeps the user from reading, or NULL. */
     size_t queue_count;
     const struct queue_meta *queues[TOPIC_QUEUES_MAX]; /* Those that the user may read. */
 };

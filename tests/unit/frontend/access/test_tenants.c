@@ -261,6 +261,7 @@ static void test_policy_of_a_queue_does_not_veto_an_administrator(void **state)
     assert_int_equal(AS(&alice, "alterQueue", "{'queue': 't.q', 'settings': {'ttl': '1s'}}"),
                      ERR_QUEUE_DENIED);
     assert_int_equal(AS(&bob, "browseQueue", "{'queue': 't.q'}"), ERR_QUEUE_DENIED);
+    assert_true(shows(&bob, "its Policy denies reading it", "getTrace", "{'id': 'any'}"));
     MUST(&bob, "putPolicy",
          "{'policy': 'p', 'pattern': '.*', 'operator': true, 'settings': {'max-length': '7'}}");
     MUST(&bob, "alterQueue", "{'queue': 't.q', 'settings': {'access-policy': null}}");
