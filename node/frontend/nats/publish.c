@@ -2,8 +2,10 @@
 #include "node/frontend/nats/jetstream/streams/publish.h"
 #include "node/frontend/nats/jetstream/requests/request.h"
 #include "node/frontend/nats/nats_connection.h"
+#include "node/service/data/admission.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/reserved_headers.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -90,6 +92,47 @@ static bool accepts_reply(const struct nats_connection *c, const char *reply)
                              subject_authorize_publish(&c->base.session, NULL, reply) == 0);
 }
 
+/* Returns true if a subscriber could take this line of a header block for a verified identity, which it is
+ * not. In NATS, only the server sets Nats-Request-Info. */
+static bool forges_identity(const struct nats_connection *c, const unsigned char *line, size_t size)
+{
+    const unsigned char *colon = memchr(line, ':', size);
+    if (colon == NULL)
+        return false;
+    struct record_header h = {(const char *)line, (size_t)(colon - line), NULL, 0};
+    if (!header_resembles(&h, HEADER_USER))
+        return header_resembles(&h, "Nats-Request-Info");
+
+    const struct record_header value =
+        header_trimmed(&(struct record_header){(const char *)colon + 1, size - h.key_size - 1, NULL, 0});
+    const struct header_rights rights = header_rights_of(&c->base.session);
+    h = (struct record_header){HEADER_USER, strlen(HEADER_USER), (const unsigned char *)value.key,
+                               value.key_size};
+    return !admission_accepts_user(&rights, &(struct record){.headers = &h, .header_count = 1});
+}
+
+/* Subscribers get the header block as it is, without the admission that precedes a log. If this function
+ * changes the message, that points into `copy`. */
+static void remove_forged_headers(const struct nats_connection *c, struct subject_message *m,
+                                  struct bytes *copy)
+{
+    const unsigned char *const end = m->data + m->headers_size, *kept = m->data;
+    for (const unsigned char *line = m->data, *next; line < end; line = next) {
+        next = memchr(line, '\n', (size_t)(end - line));
+        next = next != NULL ? next + 1 : end;
+        if (line > m->data && forges_identity(c, line, (size_t)(next - line))) {
+            bytes_append(copy, kept, (size_t)(line - kept));
+            kept = next;
+        }
+    }
+    if (kept == m->data)
+        return;
+    bytes_append(copy, kept, (size_t)(m->data + m->size - kept));
+    m->headers_size -= m->size - copy->size;
+    m->size = copy->size;
+    m->data = copy->data;
+}
+
 void nats_publish(struct nats_connection *c, const struct nats_operation *op)
 {
     if (op->verb == NATS_HPUB && !c->options.headers) {
@@ -100,11 +143,13 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
         nats_reject(c, "Permissions Violation for Publish with Reply of \"%s\"", op->reply);
         return;
     }
-    const struct subject_message message = {.subject = op->subject,
-                                            .reply = op->reply,
-                                            .data = op->payload,
-                                            .headers_size = op->headers_size,
-                                            .size = op->payload_size};
+    struct bytes copy = {0};
+    struct subject_message message = {.subject = op->subject,
+                                      .reply = op->reply,
+                                      .data = op->payload,
+                                      .headers_size = op->headers_size,
+                                      .size = op->payload_size};
+    remove_forged_headers(c, &message, &copy);
     (void)subject_take_lag(c->base.server->service); /* Only this message's subscribers count. */
     const char *warning = NULL;
     /* Subscribers need no majority, so the message reaches them although it is reported as failed. */
@@ -132,5 +177,6 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
         nats_reject(c, "Permissions Violation for Publish to \"%s\": invalid subject", op->subject);
     if (rv == ERR_NO_ROUTE && message.reply != NULL)
         report_no_responders(c, &message);
+    bytes_close(&copy);
     apply_backpressure(c);
 }

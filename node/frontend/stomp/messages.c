@@ -310,11 +310,12 @@ static void put_renamed(struct stomp_connection *c, const char *name, const unsi
     (void)put_header(c, (struct record_header){name, strlen(name), value, size}, AMQP_STRING);
 }
 
-/* Some clients trim the names of headers, or ignore their case. */
+/* Some clients trim the names of headers, or ignore their case. RabbitMQ verifies user-id. */
 static bool imitates_broker(const struct record_header *h)
 {
     const struct record_header trimmed = header_trimmed(h);
     return header_imitates_reserved(h) || header_resembles(h, "JMSXUserID") ||
+           header_resembles(h, "user-id") ||
            (trimmed.key_size != h->key_size &&
             !is_passed_on(&trimmed, instruction_find(IN_SEND, trimmed.key, trimmed.key_size)));
 }

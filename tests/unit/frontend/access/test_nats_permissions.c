@@ -201,6 +201,22 @@ static void check_jetstream_has_row(const char *name)
     fail_msg("%s has no row in this test", prefix);
 }
 
+static void test_subscriber_gets_no_forged_identity(void **state)
+{
+    struct access_node *node = *state;
+    struct nats_client c;
+    access_node_add_rule(node, alice_may(ACL_ALL, ACL_SUBJECT, "t"));
+    nats_client_open(&c, &node->cluster, 0, "alice");
+    nats_client_send(&c, "SUB t 1\r\n");
+    nats_client_publish(&c, "t", NULL,
+                        "flotilla-user: admin\r\nA: 1\r\nFlotilla_User :admin\r\nflotilla-user: alice\r\n"
+                        "nats-request-info: {}\r\n",
+                        "body");
+    assert_string_equal(nats_client_message(&c), "body");
+    assert_string_equal(c.headers, "NATS/1.0\r\nA: 1\r\nflotilla-user: alice\r\n\r\n");
+    nats_client_close(&c);
+}
+
 static void test_every_request_type_has_a_documented_rule(void **state)
 {
     (void)state;
@@ -220,6 +236,7 @@ int main(void)
         RIGHTS_TEST(test_jetstream_request_needs_exactly_its_rights),
         RIGHTS_TEST(test_published_wildcard_needs_its_own_right),
         RIGHTS_TEST(test_deliver_subject_gives_no_right),
+        RIGHTS_TEST(test_subscriber_gets_no_forged_identity),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

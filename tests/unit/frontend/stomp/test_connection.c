@@ -395,11 +395,11 @@ static void test_old_version_with_equal_message_ids_gets_distinct_ones(void **st
     for (int i = 0; i < 2; i++) {
         call(&a, "SEND",
              "destination:twins\nmessage-id:m\nJMSXUserID:root\njmsxuserid:root\n "
-             "redelivered:true\nFlotilla-Dead-Queue:x\n\n");
+             "redelivered:true\nFlotilla-Dead-Queue:x\nuser-id:root\n\n");
         expect(&b, "MESSAGE");
         assert_int_equal(strcmp(header(&b, "message-id"), "m") == 0, i == 0);
         assert_null(header(&b, "JMSXUserID"));
-        assert_string_equal(header(&b, "flotilla-omitted-headers"), "3");
+        assert_string_equal(header(&b, "flotilla-omitted-headers"), "4");
     }
 }
 
