@@ -154,7 +154,9 @@ static const char *find_obstacle(const struct partition *p)
         return retention_held_offset(p) < wanted_start(p) ? "unsettled messages precede settled ones"
                                                           : "the leader has not trimmed the log";
     if (awaits_compaction(p))
-        return "the log is not compacted";
+        return retention_held_offset(p) < partition_cleaner(p)->erasure.end_offset
+                   ? "an attached queue holds records back from compaction; see flotilla topic describe"
+                   : "the log is not compacted";
     return partition_cleaner(p)->erasure.has_erased_index ? NULL : "the index by subject is not rebuilt";
 }
 
