@@ -392,6 +392,7 @@ static struct sim_node *create_node(struct sim_cluster *c)
 void cluster_set_clock_error(struct sim_node *n, int64_t error_ms)
 {
     sim_host_step_wall_clock(n->host, error_ms - n->clock_error_ms);
+    n->cluster->has_stepped_clock |= error_ms != n->clock_error_ms;
     n->clock_error_ms = error_ms;
 }
 

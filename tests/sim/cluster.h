@@ -134,6 +134,7 @@ struct sim_cluster_options {
 
 struct sim_cluster {
     bool has_accepted_hole; /* A partition then skips a few offsets. */
+    bool has_stepped_clock; /* A node that restarts after that may think that an erasure is due. */
     struct sim *sim;
     struct sim_cluster_options options;
     unsigned founders;

@@ -595,8 +595,8 @@ static bool compare_replicas(struct replicas *r, void *data)
     struct digests reference = {0};
     for (unsigned i = 0; i < r->count; i++) {
         compacted_range_add(&reference.compacted, r->partitions[i]);
-        if (r->checks->cluster->options.storage.erasure_deadline_ms != 0)
-            compacted_range_add_erased(&reference.compacted, r->partitions[i], raft_group_log(r->groups[i]));
+        compacted_range_add_erased(&reference.compacted, r->checks->cluster, r->partitions[i],
+                                   raft_group_log(r->groups[i]));
         uint64_t first = log_first_index(raft_group_log(r->groups[i]));
         from = first > from ? first : from;
         if (strcmp(r->name, AUDIT_TOPIC) == 0) /* It has entries in flight. */

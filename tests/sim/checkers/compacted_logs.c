@@ -4,6 +4,7 @@
 #include "node/partition/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/crc32c.h"
+#include "tests/sim/cluster.h"
 #include <stdlib.h>
 
 static void raise_to(int64_t *offset, int64_t other)
@@ -55,16 +56,45 @@ void compacted_range_add(struct compacted_range *range, const struct partition *
         raise_to(&range->marker_offset, p->cleaner.state.horizon_offset);
 }
 
-/* The metadata log and the internal topics lose all records of their sealed segments. */
-void compacted_range_add_erased(struct compacted_range *range, const struct partition *p,
-                                const struct log *log)
+static int note_gap(void *end, const struct log_entry *entry)
+{
+    struct slice bytes = entry->bytes;
+    struct batch_gap gap;
+    if (entry->kind != LOG_BARRIER && entry->kind != LOG_CHANGE &&
+        batch_gap_decode(bytes.data, bytes.size, &gap))
+        raise_to(end, gap.end_offset);
+    slice_unref(&bytes);
+    return 0;
+}
+
+static bool may_erase(const struct sim_cluster *cluster)
+{
+    return cluster->options.storage.erasure_deadline_ms != 0 || cluster->has_stepped_clock;
+}
+
+int64_t erased_end_offset(const struct sim_cluster *cluster, const struct partition *p, const struct log *log)
 {
     size_t count;
+    if (!may_erase(cluster))
+        return -1;
+    if (p != NULL && p->machine == NULL)
+        return partition_start_offset(p) > 0 ? partition_start_offset(p) : -1;
+    /* The metadata log and the internal topics lose all records of their sealed segments. */
     struct log_segment_summary *segments = log_summarize(log, &count);
-    const int64_t end =
-        p != NULL && p->machine == NULL ? partition_start_offset(p) : segments[count - 1].base_offset;
+    const int64_t end = count > 1 ? segments[count - 1].base_offset : -1;
     free(segments);
-    if (end > 0)
+    return end;
+}
+
+void compacted_range_add_erased(struct compacted_range *range, const struct sim_cluster *cluster,
+                                const struct partition *p, struct log *log)
+{
+    int64_t end = erased_end_offset(cluster, p, log);
+    /* A catch-up can put the gaps of another replica into the active segment. */
+    if ((p == NULL || p->machine != NULL) && may_erase(cluster) &&
+        log_first_index(log) <= log_last_index(log))
+        (void)log_load(log, log_first_index(log), log_last_index(log), note_gap, &end);
+    if (end >= 0)
         range->target_offset = INT64_MAX;
     raise_to(&range->start_offset, end);
 }

@@ -24,9 +24,13 @@ struct compacted_range {
 bool compacted_log_is_current(const struct partition *p);
 /* Extends the range to cover one more replica. `p` may be NULL. */
 void compacted_range_add(struct compacted_range *range, const struct partition *p);
-/* Extends it by the records that an erasure may have dropped from the replica's log. */
-void compacted_range_add_erased(struct compacted_range *range, const struct partition *p,
-                                const struct log *log);
+struct sim_cluster;
+/* Returns the offset below which an erasure may have dropped the records of a replica's log, or -1. */
+int64_t erased_end_offset(const struct sim_cluster *cluster, const struct partition *p,
+                          const struct log *log);
+/* Extends the range by the records below that offset. */
+void compacted_range_add_erased(struct compacted_range *range, const struct sim_cluster *cluster,
+                                const struct partition *p, struct log *log);
 /* Computes the checksum of an entry's bytes or, below the target, of its records. Returns false if the entry
  * has nothing that every replica must have. */
 bool compacted_range_digest(const struct compacted_range *range, const struct log_entry *entry,

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SAMPLES_PER_REPLICA = 2, SAMPLE_INTERVAL_MS = 900, SEARCHES_MAX = 100 };
+enum { SAMPLES_PER_REPLICA = 2, SAMPLE_INTERVAL_MS = 900, SEARCHES_MAX = 100, UPLOAD_WAIT_MS = 60000 };
 
 struct sample {
     struct sim_node *node;
@@ -126,10 +126,11 @@ static const struct sim_node *find_late_node(struct sim_cluster *cluster, uint64
 
 static bool await_erasure(struct run *r)
 {
-    const uint64_t begin_ms = run_now_ms(r);
+    /* An upload keeps its logs from being rewritten, and may still wait for a lost response. */
+    const uint64_t begin_ms = run_now_ms(r), upload_ms = r->archive != NULL ? UPLOAD_WAIT_MS : 0;
     for (const struct sim_node *late;
          (late = find_late_node(&r->cluster, run_now_ms(r) - begin_ms)) != NULL;) {
-        if (run_now_ms(r) - begin_ms > ERASURE_AUDIT_DEADLINE_MS)
+        if (run_now_ms(r) - begin_ms > ERASURE_AUDIT_DEADLINE_MS + upload_ms)
             history_fail(&r->history, "no progress: node %u misses the erasure deadline: %s", late->id,
                          eraser_obstacle(late->node->eraser));
         if (!run_step(r))

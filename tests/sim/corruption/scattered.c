@@ -7,6 +7,7 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/probe.h"
 #include "tests/sim/corruption/calls.h"
 #include "tests/sim/corruption/file_damage.h"
@@ -569,8 +570,11 @@ static bool has_rewritten(const struct sim_node *n, const struct damage *d)
 {
     const struct raft_group *g = cluster_replica_on(n, d->raft_group_id);
     const struct log *log = g != NULL ? raft_group_log(g) : NULL;
-    return log != NULL &&
-           (log_first_index(log) > d->run.first.index || log->cleaning.cleaned_offset > d->run.first.offset);
+    if (log == NULL)
+        return false;
+    const struct partition *p = broker_partition(n->node->broker, d->raft_group_id);
+    return log_first_index(log) > d->run.first.index ||
+           max_i64(log->cleaning.cleaned_offset, erased_end_offset(n->cluster, p, log)) > d->run.first.offset;
 }
 
 /* A stopped replica copies the rest of its log if another one has deleted or compacted the entries that it

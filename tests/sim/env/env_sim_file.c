@@ -1,6 +1,7 @@
 /* Paths and open files on a simulated disk. */
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "tests/sim/env/env_sim_disk.h"
 #include <stdlib.h>
 #include <string.h>
@@ -290,6 +291,18 @@ static int file_allocate(struct env_file *file, uint64_t position, uint64_t size
     return rv != 0 ? rv : sim_inode_allocate(f->inode, position + size);
 }
 
+/* The range keeps its space, as on a file system without holes. */
+static void file_discard(struct env_file *file, uint64_t position, uint64_t size)
+{
+    struct sim_file *f = file_of(file);
+    if (may_write(f) != 0 || position >= f->inode->live.size)
+        return;
+    size = min_u64(size, f->inode->live.size - position);
+    void *zeros = calloc(1, size);
+    (void)sim_inode_write(f->inode, zeros, size, position);
+    free(zeros);
+}
+
 static int file_truncate(struct env_file *file, uint64_t size)
 {
     struct sim_file *f = file_of(file);
@@ -360,6 +373,7 @@ static const struct env_file_ops file_ops = {
     .write = file_write,
     .sync = file_sync,
     .allocate = file_allocate,
+    .discard = file_discard,
     .truncate = file_truncate,
     .size = file_size,
     .lock = file_lock,

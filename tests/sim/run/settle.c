@@ -63,8 +63,9 @@ static void heal(struct run *r)
     char why[256];
     run_note(r, "heal");
     nemesis_heal(&r->nemesis);
-    /* A promoted cluster that has restarted waits for its bucket. */
-    archive_workload_end(r->archive, r->options->recovery != RUN_RECOVERY_PROMOTION &&
+    /* A promoted cluster that has restarted waits for its bucket, and an erasure for an upload. */
+    archive_workload_end(r->archive, r->cluster.options.storage.erasure_deadline_ms == 0 &&
+                                         r->options->recovery != RUN_RECOVERY_PROMOTION &&
                                          r->options->recovery != RUN_RECOVERY_SWITCHOVER);
     access_workload_end(&r->security);
     compaction_workload_end(r->compaction);
