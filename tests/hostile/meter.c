@@ -6,10 +6,11 @@
 #include "tests/sim/env/env_sim_internal.h"
 #include <time.h>
 
-enum { REFERENCE_BYTES = 200 * 1000, REFERENCE_RUNS = 5 };
+enum { REFERENCE_BYTES = 200 * 1000, REFERENCE_RUNS = 5, OWED_MAX_NS = 4 * 1000 * 1000 };
 
-static bool is_started;
+static struct env *node_env; /* NULL until the start. */
 static uint64_t event_start_ns, longest_ns;
+static uint64_t owed_ns; /* The CPU time of the events that has taken no simulated time yet. */
 
 static uint64_t cpu_ns(void)
 {
@@ -18,7 +19,7 @@ static uint64_t cpu_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-uint64_t meter_start(void)
+uint64_t meter_start(struct env *env)
 {
     json_t *text = arguments_text(REFERENCE_BYTES, true);
     uint64_t least_ns = UINT64_MAX;
@@ -28,7 +29,7 @@ uint64_t meter_start(void)
         least_ns = min_u64(least_ns, cpu_ns() - start_ns);
     }
     json_decref(text);
-    is_started = true;
+    node_env = env;
     return least_ns;
 }
 
@@ -42,32 +43,62 @@ uint64_t meter_take_longest_ns(void)
 struct condition {
     bool (*done)(void *data);
     void *data;
+    bool is_met;
 };
 
 static bool on_event_end(void *data)
 {
-    const struct condition *c = data;
+    struct condition *c = data;
     const uint64_t now_ns = cpu_ns();
     longest_ns = max_u64(longest_ns, now_ns - event_start_ns);
+    owed_ns += now_ns - event_start_ns;
     event_start_ns = now_ns;
-    return c->done != NULL && c->done(c->data);
+    c->is_met = c->done != NULL && c->done(c->data);
+    return c->is_met || owed_ns >= OWED_MAX_NS;
 }
 
 __typeof__(sim_run_until) __real_sim_run_until, __wrap_sim_run_until;
 __typeof__(sim_run_for) __real_sim_run_for, __wrap_sim_run_for;
 __typeof__(sim_syncs_end) __real_sim_syncs_end, __wrap_sim_syncs_end;
+__typeof__(env_run_once) __real_env_run_once, __wrap_env_run_once;
+
+/* Background work may never end, so it must take simulated time. A seed thus fixes the draws, but not the
+ * order of the events. */
+static void pay(struct sim *sim)
+{
+    sim_loop_freeze(node_env);
+    (void)__real_sim_run_until(sim, owed_ns, NULL, NULL);
+    sim_host_thaw(sim_host_of(node_env));
+    owed_ns = 0;
+}
+
+/* A client that waits for a response runs one event at a time. */
+void __wrap_env_run_once(struct env *env, bool wait)
+{
+    event_start_ns = node_env != NULL ? cpu_ns() : 0;
+    __real_env_run_once(env, wait);
+    if (node_env != NULL && on_event_end(&(struct condition){0}))
+        pay(sim_host_of(node_env)->sim);
+}
 
 bool __wrap_sim_run_until(struct sim *sim, uint64_t duration_ns, bool (*done)(void *data), void *data)
 {
-    if (!is_started)
+    if (node_env == NULL)
         return __real_sim_run_until(sim, duration_ns, done, data);
-    event_start_ns = cpu_ns();
-    return __real_sim_run_until(sim, duration_ns, on_event_end, &(struct condition){done, data});
+    const uint64_t end_ns = sim_now_ns(sim) + duration_ns;
+    struct condition c = {done, data, false};
+    do {
+        event_start_ns = cpu_ns();
+        if (!__real_sim_run_until(sim, end_ns - sim_now_ns(sim), on_event_end, &c) || c.is_met)
+            break;
+        pay(sim);
+    } while (sim_now_ns(sim) < end_ns);
+    return c.is_met;
 }
 
 void __wrap_sim_run_for(struct sim *sim, uint64_t duration_ns)
 {
-    if (is_started)
+    if (node_env != NULL)
         (void)__wrap_sim_run_until(sim, duration_ns, NULL, NULL);
     else
         __real_sim_run_for(sim, duration_ns);
@@ -76,7 +107,7 @@ void __wrap_sim_run_for(struct sim *sim, uint64_t duration_ns)
 /* The simulator calls it at the end of each job of a worker. */
 void __wrap_sim_syncs_end(struct sim_syncs *syncs)
 {
-    if (is_started)
+    if (node_env != NULL)
         event_start_ns = cpu_ns();
     __real_sim_syncs_end(syncs);
 }

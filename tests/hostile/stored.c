@@ -20,10 +20,12 @@ enum {
     ROUNDS = 4,
     DRAWS_PER_ROUND = 40,
     COPIES = 150, /* Of some definitions, so that a small cost of each adds up. */
-    /* In units of the meter's reference. The costliest routing that the product allows takes about 8. */
-    EVENT_COST_MAX = 20,
+    /* In units of the meter's reference. The costliest event so far has taken about 7. */
+    EVENT_COST_MAX = 15,
     ROUTING_KEYS = 3000,
+    PREVIEWED_POLICIES = 1000,
     ALERT_WAIT_S = 120,
+    STORM_DELAY_MS = 2000,
 };
 
 static struct {
@@ -34,6 +36,8 @@ static struct {
     uint64_t reference_ns, longest_ns;
     unsigned stored, sent;
     bool explains;
+    /* Her dead letters multiply without an end, and delay her own messages. The run then ends early. */
+    bool has_storm;
 } run;
 
 /* ---- calls ---- */
@@ -74,7 +78,7 @@ static int await(const char *request, uint64_t correlation, json_t **result)
     return status;
 }
 
-static int call(const char *operation, const json_t *arguments, json_t **result)
+static uint64_t send_call(const char *operation, const json_t *arguments)
 {
     Flotilla__CallRequest m = FLOTILLA__CALL_REQUEST__INIT;
     m.operation = (char *)operation;
@@ -83,7 +87,28 @@ static int call(const char *operation, const json_t *arguments, json_t **result)
         printf("%.200s\n", m.arguments);
     const uint64_t correlation = client_send(&run.alice, FRAME_CALL, &m.base, NULL, 0);
     free(m.arguments);
-    return await(operation, correlation, result);
+    return correlation;
+}
+
+static int call(const char *operation, const json_t *arguments, json_t **result)
+{
+    return await(operation, send_call(operation, arguments), result);
+}
+
+static bool has_response(void *client)
+{
+    return !list_empty(&((struct client *)client)->received);
+}
+
+/* Returns true if the call has succeeded. One that takes long is abandoned. */
+static bool call_unless_stormy(const char *operation, const json_t *arguments)
+{
+    if (run.has_storm)
+        return false;
+    const uint64_t correlation = send_call(operation, arguments);
+    run.has_storm =
+        !sim_run_until(run.w->node.cluster.sim, STORM_DELAY_MS * NS_PER_MS, has_response, &run.alice);
+    return !run.has_storm && await(operation, correlation, NULL) == 0;
 }
 
 #define MUST(client, result, operation, ...)                                                                 \
@@ -239,9 +264,9 @@ static void send_to(const char *operation, const char *kind, json_t *name, const
     json_object_update(arguments, object);
     if (strcmp(kind, "exchange") == 0)
         json_object_set(arguments, "routing_key", any_of(run.queues));
-    run.sent += call(operation, arguments, NULL) == 0;
+    run.sent += call_unless_stormy(operation, arguments);
     if (reading != NULL)
-        (void)call(reading, object, NULL);
+        (void)call_unless_stormy(reading, object);
     json_decref(arguments);
 }
 
@@ -296,6 +321,20 @@ static void ask_about(const char *queue)
                 json_object_set_new(arguments, values[k][0], json_string(values[k][1]));
         (void)call(o->id, arguments, NULL);
     }
+}
+
+/* A preview evaluates definitions that no limit has checked yet. */
+static void preview_costly_policies(void)
+{
+    json_t *changes = json_array();
+    for (unsigned i = 0; i < PREVIEWED_POLICIES; i++)
+        json_array_append_new(changes,
+                              json_pack("{ss ss ss so s{ss ss}}", "action", "create", "kind", "policy",
+                                        "vhost", run.draw.vhost, "name", json_sprintf("p%u", i), "settings",
+                                        "pattern", "(.?){200}(a|b)*a.{40}y", "max-length", "0"));
+    for (; json_array_size(changes) > 0; json_array_remove(changes, 0))
+        if (json_array_size(changes) == PREVIEWED_POLICIES || json_array_size(changes) == 4)
+            (void)call("previewRemovals", json_pack("{sO}", "changes", changes), NULL);
 }
 
 /* The test must not pass because she has looked before there was anything to see. */
@@ -370,20 +409,23 @@ void stored_run(uint64_t seed, bool explains)
     run.queues = json_pack("[s]", HOSTILE_USER "-none");
     run.topics = json_array();
     run.explains = explains;
-    run.reference_ns = meter_start();
-    for (unsigned round = 0; round < ROUNDS; round++) {
+    run.reference_ns = meter_start(local_nodes_env(&run.w->node.cluster, 0));
+    for (unsigned round = 0; round < ROUNDS && !run.has_storm; round++) {
         store_definitions();
         send_messages();
         check_bob();
     }
-    ask_about("bob-parked");
-    ask_about("bob-retried");
     check_administrator();
     check_export();
-    fill_shares(seed);
-    check_bob();
-    check_administrator();
-    printf("%8u %8u %8" PRIu64 " %8" PRIu64 "\n", run.stored, run.sent, run.longest_ns / NS_PER_MS,
-           EVENT_COST_MAX * run.reference_ns / NS_PER_MS);
+    if (!run.has_storm) {
+        preview_costly_policies();
+        ask_about("bob-parked");
+        ask_about("bob-retried");
+        fill_shares(seed);
+        check_bob();
+        check_administrator();
+    }
+    printf("%8u %8u %8" PRIu64 " %8" PRIu64 "%s\n", run.stored, run.sent, run.longest_ns / NS_PER_MS,
+           EVENT_COST_MAX * run.reference_ns / NS_PER_MS, run.has_storm ? "  storm of dead letters" : "");
     assert_true(run.sent > 0);
 }
