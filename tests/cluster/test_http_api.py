@@ -283,6 +283,10 @@ def check_queues_and_exchanges(c, nodes):
     assert "a/b c" in [edge["to"] for edge in api("GET", "/flows" + vhost)["edges"]]
     assert "a/b c" in [route["to"] for route in api("GET", "/routes?state=running")["items"]]
     assert "no webhook" in api("POST", queue + "/adopt" + vhost, {}, 404)["detail"]
+    api("PUT", "/exchanges/news" + vhost, {"type": "x-sns"})
+    api("POST", "/exchanges/news/bind" + vhost, {"destination": "a/b c"})
+    api("POST", queue + "/adopt" + vhost, {"exchange": "news"})
+    api("DELETE", "/exchanges/news" + vhost)
     first = api("GET", queue + "/messages" + vhost + "&limit=1")
     second = api("GET", queue + "/messages" + vhost + "&cursor=" + first["cursor"])
     assert values(first["messages"] + second["messages"]) == ["one", "two"] and "cursor" not in second

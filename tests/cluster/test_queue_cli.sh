@@ -139,7 +139,7 @@ prints 'jobs k 7 0 .* 1 acknowledged, 2 failed, 1 rejected' queue work jobs --co
 prints 'sent' queue send jobs stale --ttl 1ms --id s1
 eventually has jobs '"dead_letters":3'
 prints 'rejected 1 k poison exit status 65' queue dead list jobs
-prints 'Reason delivery_limit Attempts 2 Error .* 1000 server down History [^ ]+ It used up its attempts in jobs.* x-trace=7 Body flaky $' \
+prints 'Reason delivery_limit Attempts 2 Error .* 1000 server down History [^ ]+ It used up its attempts in jobs.* x-trace=7 Flotilla_User=root Body flaky $' \
     queue dead show jobs --reason delivery_limit
 for command in list show status 'redrive --all' 'purge --all --yes'; do
     # shellcheck disable=SC2086

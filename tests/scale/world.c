@@ -212,7 +212,8 @@ void world_open_amqp(struct world *w, struct amqp_client *c, unsigned node)
             LIST_ITEM(list_last(&w->cluster.nodes[node]->server.connections), struct connection, node);
         newest->login.is_encrypted = newest->has_received = true;
     }
-    assert_int_equal(amqp_client_handshake(c, w->user != NULL ? &login : NULL), 0);
+    assert_int_equal(amqp_client_handshake(c, w->user != NULL ? &login : &(struct amqp_client_options){0}),
+                     0);
 }
 
 void world_open_nats(struct world *w, struct nats_client *c)

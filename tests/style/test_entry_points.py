@@ -48,7 +48,8 @@ OTHER_LOOPS = {name for names in {
         service/discovery/leader_wait.c service/queues/consume/waits.c service/queues/transactions/commit.c transaction/verifier.c""",
     "the consumer, which a permanent error ends elsewhere": "frontend/nats/jetstream/consumers/pulls.c frontend/nats/jetstream/consumers/pushers.c",
     "only success, because the node must not drop the work": """coordinator/restored.c coordinator/native/engine.c transaction/active_id.c
-        transaction/marker_sender.c service/queues/definitions/exclusive_queues.c service/queues/move_tasks/runner.c""",
+        transaction/marker_sender.c service/queues/definitions/exclusive_queues.c service/queues/move_tasks/runner.c
+        service/queues/move_tasks/releases.c""",
     "free space in this node; they repeat no request": """frontend/common/connection.c frontend/common/destinations/browser.c
         frontend/common/ports/spread.c service/queues/consume/receiver.c""",
 }.values() for name in names.split()}

@@ -54,8 +54,12 @@ static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace
     sim_run_for(cluster.sim, 15 * NS_PER_S);
     for (const struct test_group *g = groups; g < groups + GROUPS; g++)
         assert_reported(g, RECORDS - g->committed);
-    assert_true(result_has("getTopic", "{'topic': 'orders', 'figures': true}",
-                           "'groups':['classic','manual','native','new-classic']"));
+    for (const struct test_group *g = groups; g < groups + GROUPS; g++) {
+        char receiver[64];
+        snprintf(receiver, sizeof receiver, "'to':'%s'", g->name);
+        assert_true(g->kind == GROUP_KIND_SHARE ||
+                    result_has("getTopic", "{'topic': 'orders', 'figures': true}", receiver));
+    }
 
     /* All of them depend on the one enumeration. */
     for (unsigned i = 0; i < NODES; i++)

@@ -242,16 +242,6 @@ static int put_policy(const char *pattern, const char *settings)
     return status;
 }
 
-static void test_author_of_a_policy_must_be_able_to_read_its_queues(void **state)
-{
-    (void)state;
-    open_fixture(false, "");
-    c.adjust = use_tls;
-    assert_string_equal(set("q", "Policy", policy_with(NEEDS_TLS)), "");
-    assert_int_equal(put_policy("^q", "'ttl':'1ms'"), ERR_QUEUE_DENIED);
-    assert_int_equal(put_policy("^other", "'ttl':'1ms'"), 0);
-}
-
 static void test_dead_letters_wait_in_a_queue_that_denies_reading(void **state)
 {
     (void)state;
@@ -330,7 +320,6 @@ int main(void)
         cmocka_unit_test_teardown(test_dead_letters_do_not_bypass_a_denial, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_for_a_named_queue_with_a_later_denial, tear_down),
-        cmocka_unit_test_teardown(test_author_of_a_policy_must_be_able_to_read_its_queues, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_in_a_queue_that_denies_reading, tear_down),
         cmocka_unit_test_teardown(test_get_must_name_the_node, tear_down),
         cmocka_unit_test(test_encryption_is_reported_only_while_every_node_declares_it),

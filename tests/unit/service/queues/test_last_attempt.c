@@ -461,7 +461,7 @@ static void count_alert(void *data, const struct alert *alert)
 {
     bool is_dropped = strcmp(alert->rule->code, "messages_dropped") == 0 && strcmp(alert->name, "q") == 0;
     bool is_unroutable =
-        strcmp(alert->rule->code, "messages_unroutable") == 0 && strstr(alert->message, "'absent'") != NULL;
+        strcmp(alert->rule->code, "messages_unroutable") == 0 && strstr(alert->message, "absent") == NULL;
     *(unsigned *)data += is_dropped + 10u * is_unroutable;
 }
 

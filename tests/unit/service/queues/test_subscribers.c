@@ -63,9 +63,10 @@ static int set_up(void **state)
     router_fixture_declare(&f, "");
     admin = &f.at[f.follower];
     visitor_init(&alice, cluster, f.follower, "alice");
-    const struct acl rules[] = {alice_may(ACL_ALL, ACL_QUEUE, "*"), alice_may(ACL_ALL, ACL_EXCHANGE, "*")};
+    const struct acl rules[] = {alice_may(ACL_ALL, ACL_QUEUE, "*"), alice_may(ACL_ALL, ACL_EXCHANGE, "*"),
+                                alice_may(ACL_READ, ACL_SCHEMA, "*")};
     struct admin_req req = {0};
-    admin_create_acls(&admin->session, &req, rules, 2, on_granted);
+    admin_create_acls(&admin->session, &req, rules, 3, on_granted);
     assert_int_equal(await_call(cluster, &outcome), 0);
     const struct record_header selector = header(BINDING_FILTER, "token LIKE 'a%'");
     subscribe(admin, (struct binding_meta){"amq.topic", "q", false, "a.*.c", &selector, 1});
