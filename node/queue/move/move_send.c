@@ -19,6 +19,9 @@ enum {
     RESPONSE_TIMEOUT_MS = 500,
     ERROR_BACKOFF_MS = 25,
     BACKOFF_FACTOR_MAX = 16,
+    /* As in pace.h. They include the work of the target, which may be on this node. */
+    FRAME_COST = 30 * 1000,
+    FRAME_BYTE_COST = 3,
 };
 
 static uint64_t retry_time(const struct mover *m, const struct target_progress *p, uint64_t delay_ms)
@@ -176,6 +179,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
 
     struct slice payload = move_batch_finish(builder);
     p->in_flight_bytes = payload.size;
+    m->unpaid_cost += FRAME_COST + FRAME_BYTE_COST * payload.size;
     m->runtime->send(m->runtime->data, (struct queue_peer){.node_id = leader.node_id}, &frame, &payload, 1);
     slice_unref(&payload);
 }

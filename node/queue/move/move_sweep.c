@@ -11,6 +11,7 @@
 #include "node/queue/move/mover_internal.h"
 
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -18,6 +19,7 @@ enum {
     VISITS_PER_CURSOR = 1024, /* In one plan. */
     PAUSE_PER_VISIT_US = 20,
     UNPAID_COST_MAX = 100 * 1000, /* As in pace.h. */
+    PRESUMED_COST = 5 * UNPAID_COST_MAX,
     RETRY_MS = 250,
     RECHECK_MS = 1000, /* How soon a changed route frees the copies for a stalled target. */
     RECHECK_PER_MESSAGE_MS = 1,
@@ -34,7 +36,8 @@ struct sweep {
 static void on_turn(struct pace *pace)
 {
     struct mover *m = container_of(pace, struct mover, pace);
-    if (pace_spend(m->log->env, pace, m->unpaid_cost, on_turn))
+    m->has_turn = pace_spend(m->log->env, pace, m->unpaid_cost, on_turn);
+    if (m->has_turn)
         m->unpaid_cost = 0;
     mover_wake(m);
 }
@@ -42,6 +45,9 @@ static void on_turn(struct pace *pace)
 bool mover_pay(struct mover *m)
 {
     m->pace.owner = m->log->turn_owner;
+    /* The cost of a visit is known only afterwards, and hundreds of logs can start one in an iteration. */
+    if (!m->has_turn && pace_is_used_up(m->log->env))
+        m->unpaid_cost = max_u64(m->unpaid_cost, PRESUMED_COST);
     if (m->unpaid_cost > UNPAID_COST_MAX && pace_spend(m->log->env, &m->pace, m->unpaid_cost, on_turn))
         m->unpaid_cost = 0;
     return m->unpaid_cost <= UNPAID_COST_MAX;

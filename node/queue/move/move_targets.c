@@ -173,6 +173,7 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     const struct target_request *r = c->request;
     const struct queue_meta *q = routed->queue;
     const bool is_dead = r->departure->reason != 0, is_own = have_same_owner(mover_metadata(m), r->source, q);
+    m->unpaid_cost += m->letter_cost / 4; /* The check for a cycle reads the history. */
     if (is_dead && is_off_route(c, q))
         return;
     struct chosen_target t = {
@@ -425,7 +426,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) && !needs_route(r);
     m->route.walk.guard = m->runtime->guard;
     int status = route_message(&m->route, &request);
-    m->unpaid_cost += m->route.walk.cost + m->route.count * (LEG_COST + letter->header_count * 10);
+    m->unpaid_cost += m->route.walk.cost + m->route.count * LEG_COST;
     if (status == ERR_TOO_LARGE)
         return OBSTACLE_ROUTE_TOO_COSTLY;
     for (size_t i = 0; i < m->route.count; i++)
@@ -450,7 +451,6 @@ struct target_choice move_targets_choose(struct mover *m, const struct target_re
     if (status != 0)
         return (struct target_choice){.result =
                                           status == RECORD_LOADING ? CHOICE_LOADING : CHOICE_RECORD_GONE};
-    m->unpaid_cost += m->letter.record.header_count * 100;
     enum queue_obstacle obstacle = choose(m, r);
     if (obstacle == OBSTACLE_NONE)
         return (struct target_choice){

@@ -258,9 +258,10 @@ enum letter_target mover_target_of(const struct mover *m, uint64_t log_id)
     return has_rules && topic_has_subjects(topic) ? LETTER_TO_GUARDED_SUBJECTS : LETTER_TO_TOPIC;
 }
 
+enum { HEADER_COST = 100, HISTORY_BYTE_COST = 10, ENVELOPE_BYTE_COST = 20 }; /* As in pace.h. */
+
 const struct record *mover_notify(struct mover *m, const struct subscription *s, const struct queue_meta *q)
 {
-    enum { ENVELOPE_BYTE_COST = 20, HEADER_COST = 100 };
     const struct record *r = &m->letter.record;
     const bool had_envelope = m->has_envelope;
     if (m->runtime->notify == NULL)
@@ -270,6 +271,15 @@ const struct record *mover_notify(struct mover *m, const struct subscription *s,
     if (m->has_envelope && !had_envelope)
         m->unpaid_cost += ENVELOPE_BYTE_COST * (copy != NULL ? copy->value_size : r->value_size);
     return copy;
+}
+
+/* The history in the reserved headers is decoded and encoded again. */
+static uint64_t cost_of_letter(const struct record *r)
+{
+    uint64_t cost = HEADER_COST * r->header_count;
+    for (const struct record_header *h = r->headers; h < r->headers + r->header_count; h++)
+        cost += message_header_is_reserved(h) ? HISTORY_BYTE_COST * h->value_size : 0;
+    return cost;
 }
 
 int mover_compose(struct mover *m, struct letter_input input)
@@ -296,6 +306,8 @@ int mover_compose(struct mover *m, struct letter_input input)
     input.partition = m->log->partition;
     letter_compose(&m->letter, &input);
     m->has_envelope = false;
+    m->letter_cost = cost_of_letter(&m->letter.record);
+    m->unpaid_cost += m->letter_cost;
     run_reader_close(&reader);
     if (m->letter.capacity > KEPT_HEADERS_MAX)
         env_defer(m->log->env, &m->release_letter, on_release_letter);
@@ -427,6 +439,7 @@ static void on_timer(struct env_timer *timer)
 void mover_plan(struct mover *m)
 {
     ASSERT(m->records != NULL); /* Only a leader plans. */
+    const uint64_t earlier_cost = m->unpaid_cost;
 
     finish_ended_moves(m);
     remove_deleted_busy_targets(m);
@@ -437,7 +450,9 @@ void mover_plan(struct mover *m)
     move_reopen_plan(m);
     move_send_plan(m);
     move_sweep_plan(m);
-    m->has_lease = false;
+    m->has_lease = m->has_turn = false;
+    /* The plans of other logs in this iteration must know of work that still waits for its turn. */
+    pace_charge(m->log->env, m->unpaid_cost > earlier_cost ? m->unpaid_cost - earlier_cost : 0);
 
     record_operations(m);
     if ((m->sweeps != NULL || m->ahead.moves != NULL || m->ahead.waiting != NULL || m->owes_estimates) &&

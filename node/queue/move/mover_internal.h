@@ -56,6 +56,8 @@ struct mover {
     struct bytes chosen;    /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the work so far, which the next visit or frame waits for. */
+    uint64_t letter_cost; /* Of composing `letter`. */
+    bool has_turn;        /* The next plan follows a turn. */
     bool has_envelope;    /* See fan_out_letter. It refers to `letter`. */
     uint64_t next_warning_ms;
     struct bytes copies, legs; /* The memory of move_route.c. */
