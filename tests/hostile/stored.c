@@ -12,6 +12,7 @@
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <inttypes.h>
+#include <time.h>
 
 #define MARKER "m4rker"
 #define TEAM   "team" /* She has every right in this virtual host, and in the default one on her prefix. */
@@ -26,6 +27,7 @@ enum {
     PREVIEWED_POLICIES = 1000,
     ALERT_WAIT_S = 120,
     STORM_DELAY_MS = 2000,
+    STORM_MIN_S = 4,
 };
 
 static struct {
@@ -36,7 +38,7 @@ static struct {
     uint64_t reference_ns, longest_ns;
     unsigned stored, sent;
     bool explains;
-    /* Her dead letters multiply without an end, and delay her own messages. The run then ends early. */
+    /* Her dead letters multiply without an end, which slows her own calls down. The run then ends early. */
     bool has_storm;
 } run;
 
@@ -294,6 +296,18 @@ static void send_to_all(void)
                 NULL);
 }
 
+/* Returns false if the node stays busy. */
+static bool await_calm(void)
+{
+    for (unsigned waited_s = 0; waited_s < STORM_MIN_S; waited_s++) {
+        const clock_t start = clock();
+        wait_s(1);
+        if (clock() - start < CLOCKS_PER_SEC / 2)
+            return true;
+    }
+    return false;
+}
+
 static void send_messages(void)
 {
     send_to_all();
@@ -303,7 +317,7 @@ static void send_messages(void)
         send_to("publishToExchange", "exchange", draw_name(&run.draw, "exchange"), NULL);
         send_to("produceRecord", "topic", any_of(run.topics), NULL);
     }
-    wait_s(1);
+    run.has_storm |= !await_calm();
 }
 
 static void ask_about(const char *queue)
