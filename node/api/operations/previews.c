@@ -5,7 +5,6 @@
  * unknown. */
 #include "node/api/operations/policies.h"
 #include "node/api/values.h"
-#include "node/cluster/metadata/queues/policies.h"
 #include "node/env/pace.h"
 #include "node/service/timestamps.h"
 #include "proto/queue/dependencies.h"
@@ -24,6 +23,7 @@ enum {
     MESSAGE_COST_BYTES = 256,
     SUMMARIES_MAX = 20,
     QUEUE_STEPS = 2000, /* The cost of deriving the settings, as in pattern_steps. */
+    STEP_COST = 15,     /* As in pace.h. */
     NEEDS_LIST = CAUSE_TTL | CAUSE_MAX_BYTES | CAUSE_MAX_ATTEMPTS,
 };
 
@@ -178,7 +178,8 @@ static bool parse_policies(struct preview *p, struct error *error)
                 f->properties = properties;
                 if (!parse_policy(f, error))
                     return false;
-                if ((steps += pattern_steps(f->pattern)) > VHOST_PATTERNS_COST_MAX) {
+                steps += pattern_steps(f->pattern);
+                if (!view_admits_patterns(steps)) {
                     (void)error_set(
                         error, ERR_INVALID_CONFIG,
                         "the patterns of vhost '%s' would be too costly; use fewer or simpler ones", vhost);
@@ -468,7 +469,7 @@ static void examine_next(struct env_task *task)
             return;
         w->queue_id = ((const uint64_t *)p->queue_ids.data)[p->next_queue++];
         const struct queue_meta *q = view_queue(p->call->session, w->queue_id);
-        w->unpaid_cost = POLICY_STEP_NS * (q != NULL ? derive(w, q) : 1);
+        w->unpaid_cost = STEP_COST * (q != NULL ? derive(w, q) : 1);
         if (q != NULL && w->causes != 0) {
             w->req = (struct inspect_req){.data = w, .timeout_ms = EXAMINATION_MS};
             queue_describe(p->call->session, &w->req, w->queue_id, false, on_described);

@@ -29,6 +29,8 @@ void view_each_policy(const struct session *session, const char *vhost,
 /* Determines which values of a queue come from its policies. Returns the queue as their subject. */
 struct policy_subject view_inheritance(const struct queue_meta *q, struct policy_outcome *outcome);
 struct policy_subject view_subject(const struct queue_meta *q);
+/* Returns true if one virtual host may have policies whose pattern_steps add up to `steps`. */
+bool view_admits_patterns(uint64_t steps);
 /* Returns false for the cluster's own queues, which no policy selects. */
 bool view_admits_policies(const struct queue_meta *q);
 /* Returns the exchange's own alternate exchange, that of its policy, or NULL. */

@@ -262,6 +262,11 @@ struct policy_subject view_inheritance(const struct queue_meta *q, struct policy
     return subject;
 }
 
+bool view_admits_patterns(uint64_t steps)
+{
+    return steps <= VHOST_PATTERNS_COST_MAX;
+}
+
 bool view_admits_policies(const struct queue_meta *q)
 {
     return !queue_name_is_internal(q->name);
