@@ -156,8 +156,9 @@ uint64_t coordinator_heartbeat_age_ms(const struct group_coordinator *c, const c
                                       const char *member_id);
 
 /* Appends the offsets and the classic groups to the log again, in the background, unless the log still has
- * all of them. A Kafka client that starts at the log start offset expects that, as of a compacted topic. */
-void coordinator_repeat_state(struct group_coordinator *c);
+ * all of them from `offset` on. A Kafka client expects that as of a compacted topic, if a trim or an erasure
+ * has taken the records below that offset from it. */
+void coordinator_repeat_state(struct group_coordinator *c, int64_t offset);
 
 /* Runs an expiry pass immediately, in addition to the periodic ones. */
 void coordinator_expire(struct group_coordinator *c);

@@ -114,10 +114,10 @@ static void step(struct repetition *r)
         end(r);
 }
 
-void coordinator_repeat_state(struct group_coordinator *c)
+void coordinator_repeat_state(struct group_coordinator *c, int64_t offset)
 {
     struct group_state *state = c->state;
-    if (c->repetition != NULL || partition_start_offset(state->partition) <= c->repeated_offset)
+    if (c->repetition != NULL || offset <= c->repeated_offset)
         return;
     struct repetition *r = c->repetition = memory_zalloc(sizeof(*r));
     r->coordinator = c;

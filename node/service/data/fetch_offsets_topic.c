@@ -11,14 +11,20 @@ bool fetch_translates(const struct fetch_op *f, const struct partition *partitio
     return f->call->is_kafka_client && strcmp(partition_topic(partition), OFFSETS_TOPIC) == 0;
 }
 
+static void note_missed(struct partition *partition, int64_t end_offset)
+{
+    if (coordinator_of(partition) != NULL)
+        coordinator_repeat_state(coordinator_of(partition), end_offset);
+}
+
 void fetch_prepare_translation(struct partition *partition, int64_t offset)
 {
-    if (offset == partition_start_offset(partition) && coordinator_of(partition) != NULL)
-        coordinator_repeat_state(coordinator_of(partition));
+    if (offset == partition_start_offset(partition))
+        note_missed(partition, offset);
 }
 
 int fetch_translate(const struct fetch_op *f, struct partition *partition, struct log_read_req *read,
-                    size_t max_bytes)
+                    int64_t offset, size_t max_bytes)
 {
     const struct kafka_format format = {partition, view_missing_error(f->service, 0) != 0};
     struct batch_header header;
@@ -32,6 +38,12 @@ int fetch_translate(const struct fetch_op *f, struct partition *partition, struc
             status = batch_header_decode(s->data + at, s->size - at, s->size - at, &header);
             if (status != 0 || (status = kafka_format_translate(&format, s->data + at, &header, &out)) != 0)
                 break;
+            /* An erasure leaves gaps above the log start offset. */
+            if (header.record_count == 0)
+                note_missed(partition, batch_next_offset(&header));
+            else if (header.base_offset > offset)
+                note_missed(partition, header.base_offset);
+            offset = batch_next_offset(&header);
             is_full = out.size > max_bytes;
             if (is_full && before > 0)
                 out.size = before;

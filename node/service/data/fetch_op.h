@@ -100,7 +100,7 @@ void fetch_prepare_translation(struct partition *partition, int64_t offset);
 /* Replaces the batches of a read with Kafka's format. It keeps only the first ones if they exceed
  * `max_bytes`, but at least one. Returns 0, or an error after which the read has no batches. */
 int fetch_translate(const struct fetch_op *f, struct partition *partition, struct log_read_req *read,
-                    size_t max_bytes);
+                    int64_t offset, size_t max_bytes);
 
 /* ---- fetch.c ---- */
 

@@ -343,7 +343,7 @@ static int translate(struct fetch_read *read)
         return status;
     }
     f->discarded_bytes += read->req.read.size; /* This limits the work of one pass. */
-    return fetch_translate(f, partition, &read->req.read, read->reserved_bytes);
+    return fetch_translate(f, partition, &read->req.read, read->offset, read->reserved_bytes);
 }
 
 static bool has_records(const struct log_read_req *read)

@@ -98,10 +98,8 @@ static bool read_batch(struct lag_monitor *m, const unsigned char *data, const s
     struct batch_reader reader;
     struct record record;
     bool is_valid = true;
-    struct history *h = m->client.options.history;
-    if (!batch_crc_ok(data, header) ||
-        (header->base_offset > m->position && rank_of(h, "__consumer_offsets", 0, header->base_offset) >
-                                                  rank_of(h, "__consumer_offsets", 0, m->position)))
+    /* An erasure leaves gaps. The final check shows whether the node has repeated what they held. */
+    if (!batch_crc_ok(data, header))
         return false;
     if (!batch_is_marker(header)) {
         if (batch_reader_init(&reader, data, header->size, BATCH_MAX_SIZE) != 0)

@@ -18,6 +18,7 @@ enum { PARTITIONS = 4, ALL = 0xf };
 static struct kafka_node *node;
 static struct kafka_client *client;
 static char group[16];
+static unsigned groups; /* On the present node. */
 static struct kafka_uuid topic_id;
 
 #define CALL(api, version, ...) kafka_client_call_text(client, KAFKA_API_##api, version, __VA_ARGS__)
@@ -25,7 +26,6 @@ static struct kafka_uuid topic_id;
 
 static int set_up_group(void **state)
 {
-    static unsigned groups;
     node = *state;
     client = &node->client;
     if (groups == 0)
@@ -446,6 +446,36 @@ static void test_reader_of_trimmed_log_finds_idle_offsets_once(void **state)
     assert_int_equal(read_offsets_topic(INT64_MAX, note_kind), start);
 }
 
+static bool is_erased_since(void *since_ms)
+{
+    return 1000 * local_nodes_metric(&node->cluster, 0, "flotilla_erasure_lag_seconds") <
+           (double)(env_now_ms(node->cluster.env) - *(uint64_t *)since_ms);
+}
+
+static bool has_found_offset(void *data)
+{
+    (void)data;
+    memset(kinds, 0, sizeof(kinds));
+    read_offsets_topic(0, note_kind);
+    return strchr(kinds, 'O') != NULL;
+}
+
+static void test_reader_of_erased_log_finds_idle_offsets(void **state)
+{
+    struct classic_client old = {0};
+    (void)state;
+    rebalance(&old, 0, ALL);
+    assert_int_equal(commit(&old, old.generation, 1), 0);
+    const uint64_t deadline_ms = node->cluster.configs[0].erasure_deadline_ms;
+    node->cluster.configs[0].erasure_deadline_ms = 2000;
+    kafka_node_restart(node);
+    uint64_t since_ms = env_now_ms(node->cluster.env);
+    run_until(node->cluster.env, is_erased_since, &since_ms, 60000);
+    node->cluster.configs[0].erasure_deadline_ms = deadline_ms;
+    kafka_node_restart(node);
+    run_until(node->cluster.env, has_found_offset, NULL, 20000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -459,5 +489,10 @@ int main(void)
         cmocka_unit_test_setup(test_offsets_topic_has_kafka_format, set_up_group),
         cmocka_unit_test_setup(test_reader_of_trimmed_log_finds_idle_offsets_once, set_up_group),
     };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
+    const struct CMUnitTest untrimmed[] = {
+        cmocka_unit_test_setup(test_reader_of_erased_log_finds_idle_offsets, set_up_group),
+    };
+    const int failures = cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
+    groups = 0;
+    return failures + cmocka_run_group_tests(untrimmed, kafka_node_set_up, kafka_node_tear_down);
 }
