@@ -50,6 +50,7 @@ NOT_ROWS = {name for names in {
     "a row has the same value, or applies first": "ALERTS_MAX CLUSTER_NODES_MAX",
     "it only makes a lag larger": "CONNECTIONS_PER_CLIENT_MAX",
     "a stored format has it, and older sessions of browsers end beyond it": "LOGOUTS_PER_USER SESSION_KEYS_PER_NODE",
+    "a stored format has it, and it bounds the policies of one virtual host": "VHOST_PATTERNS_COST_MAX",
 }.values() for name in names.split()}
 
 SHARING = {"USER": "per user", "CREATOR": "per creator", "PRIVATE": "private", "OBJECT": "one object"}
