@@ -129,6 +129,9 @@ static void adjust(struct node_config *config)
     config->offsets_partitions = 1;
     config->heartbeat_ms = 500;
     config->election_timeout_ms = 5000;
+    /* A campaign lasts weeks of simulated time. An erasure would replace the write-ahead log, whose simulated
+     * file then counts as the heap of whichever input is running. */
+    config->erasure_deadline_ms = UINT64_C(3650) * 24 * 60 * 60 * 1000;
     strcpy(config->listen_host, "0.0.0.0");
     strcpy(config->cluster_id, "test");
     s->audit_log_bytes = 256 * 1024;
