@@ -30,7 +30,7 @@ set_source_files_properties(proto/version.c PROPERTIES COMPILE_DEFINITIONS FLOTI
 # The compiler reads this flag from a file. The command lines then do not depend on FLOTILLA_WERROR, so switching it
 # rebuilds nothing and affects only the files that are compiled afterwards.
 file(GENERATE OUTPUT werror.flag CONTENT "$<IF:$<BOOL:${FLOTILLA_WERROR}>,-Werror,-Wno-error>\n")
-add_compile_options(-Wall -Wextra -Wconversion -Wshadow
+add_compile_options(-Wall -Wextra -Wconversion -Wshadow -Wformat-security
                     "$<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes;-Wmissing-prototypes>"
                     $<$<COMPILE_LANGUAGE:CXX>:-Wmissing-declarations>
                     @${CMAKE_BINARY_DIR}/werror.flag -fno-omit-frame-pointer)

@@ -352,7 +352,7 @@ void apply_job_run(struct apply_job *job, const struct apply_stage *const *stage
 {
     job->stage = stages;
     if (!session_take(job->session, POOL_DEFINITION_JOBS, 1, &job->hold))
-        apply_job_fail(job, ERR_OVERLOADED, session_pool_message(job->session, POOL_DEFINITION_JOBS));
+        apply_job_fail(job, ERR_OVERLOADED, "%s", session_pool_message(job->session, POOL_DEFINITION_JOBS));
     api_on_cancel(job->call, cancel);
     advance(job);
 }

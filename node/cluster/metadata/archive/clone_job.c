@@ -148,7 +148,7 @@ int command_change_clone(struct metadata *m, const Flotilla__MetadataCommand *me
     if (cancels)
         m->clone->state = CLONE_CANCELED;
     else if (command->change_case == FLOTILLA__CHANGE_CLONE__CHANGE_FAIL)
-        clone_fail(m, command->fail);
+        clone_fail(m, "%s", command->fail);
     else
         note_report(m, command->report);
     return 0;
