@@ -54,6 +54,7 @@ class Site:
         result = subprocess.run(["flotilla", *arguments, *login], env=self.c.environment, text=True, capture_output=True)
         assert result.returncode == 1, (arguments, result)
         print(result.stderr, end="")
+        return result.stderr
 
     def topic(self):
         return [json.loads(line) for line in self.c.tool("consume", "__audit", "--from", "beginning", "--exit-at-end").splitlines()]
@@ -103,6 +104,7 @@ def test_topic_is_protected_and_does_not_feed_on_itself():
             s.fails(user, "topic", "purge", "__audit", ">", "--yes")
             s.fails(user, "topic", "erase", "__audit", "--offset", "1", "--yes")
             s.fails(user, "topic", "trim", "__audit", "--partition", "0", "--before", "1", "--yes")
+        assert "keeps at least 3 replicas" in s.fails(None, "topic", "alter", "__audit", "--replicas", "1")
         for user in "tenant", "auditor":
             s.fails(user, "topic", "alter", "__audit", "--config", "retention.ms=1")
         s.fails("tenant", "consume", "__audit", "--from", "beginning", "--exit-at-end")

@@ -7,6 +7,7 @@
 #include "node/cluster/moves/reassign.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -98,11 +99,28 @@ static int check_majority(struct reassignment *a, const struct partition_meta *p
     return candidates_check_majority(a->request, target);
 }
 
+static bool is_audit_log(const struct topic_meta *topic)
+{
+    return topic->internal && strcmp(topic->name, AUDIT_TOPIC) == 0;
+}
+
+/* An operator must not be able to put the record of its own changes on a single disk. */
+static unsigned least_replicas(const struct reassignment *a, const struct topic_meta *topic)
+{
+    return is_audit_log(topic) ? (unsigned)min_u64(INTERNAL_REPLICAS, candidates_count_hosts(&a->candidates))
+                               : 1;
+}
+
 /* A topic may be created with fewer replicas than min.insync.replicas, so only a reduction is rejected. */
 static int check_safety(struct reassignment *a, const struct topic_meta *topic,
                         const struct partition_meta *p, const struct node_set *target)
 {
-    if (target->count < partition_target(p).count && target->count < topic->config.min_insync_replicas)
+    const bool is_reduced = target->count < partition_target(p).count;
+    if (is_reduced && target->count < least_replicas(a, topic))
+        return controller_reject(a->request, ERR_UNSAFE,
+                                 "the audit log keeps at least %u replicas; move them instead",
+                                 least_replicas(a, topic));
+    if (is_reduced && target->count < topic->config.min_insync_replicas)
         return controller_reject(a->request, ERR_UNSAFE,
                                  "a replication factor of %u is below min.insync.replicas=%" PRIu32
                                  "; lower that setting first",
@@ -333,7 +351,8 @@ bool reassign_propose_factor(struct controller_request *r)
     for (uint32_t i = 0; i < topic->partition_count && rc == 0; i++)
         rc = plan_factor(&a, topic, &topic->partitions[i], plan->replicas);
     /* Without a wanted factor of its own, an internal topic would grow back to INTERNAL_REPLICAS. */
-    a.command.wanted_replicas = topic->internal ? plan->replicas : 0;
+    const bool grows_back = !topic->internal || (is_audit_log(topic) && plan->replicas < INTERNAL_REPLICAS);
+    a.command.wanted_replicas = grows_back ? 0 : plan->replicas;
     if (topic->wanted_replicas != a.command.wanted_replicas)
         a.command.topic_id = plan->topic_id;
     (void)snprintf(r->summary, sizeof r->summary, "change=set_replication_factor topic=%s replicas=%" PRIu32,
