@@ -7,6 +7,7 @@
 #include "node/queue/runtime.h"
 #include "node/service/forwarding.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/definitions/notifications.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/move_tasks/move_tasks.h"
 #include "node/service/removal/removal.h"
@@ -19,9 +20,10 @@
 enum {
     ROUND_INTERVAL_MS = 1000,
     /* After the start of a task: before the next one if it has failed, and before the queue is deleted. The
-     * second outlasts a publish that chose the held queue just before the adoption. */
+     * second outlasts a publish that chose the held queue just before the adoption, and the time within which
+     * a FIFO topic can repeat the fan-out of a message that the queue has stored. */
     RETRY_MS = 30 * 1000,
-    LINGER_MS = 5 * 60 * 1000,
+    LINGER_MS = FIFO_TOPIC_WINDOW_MS,
 };
 
 struct releases {

@@ -26,6 +26,7 @@ enum {
 /* The recipients are stored, as a sorted array. Each is a subscription's id, and then the id of the queue for
  * its copy, or 0, in big-endian order. */
 enum { RECIPIENT_KEY_SIZE = SUBSCRIPTION_ID_SIZE - 1, RECIPIENT_SIZE = RECIPIENT_KEY_SIZE + 8 };
+#define RECIPIENT_IS_HELD ((uint64_t)1 << 63) /* Marks the id of a held queue. */
 
 struct fan_out {
     struct service *service;
@@ -214,7 +215,8 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
         f->dropped = s;
     if (p->placement->needs_claim) {
         bytes_append(&f->recipients, s->id, RECIPIENT_KEY_SIZE);
-        bytes_put_u64(&f->recipients, q != NULL ? q->id : 0);
+        bytes_put_u64(&f->recipients,
+                      q == NULL ? 0 : q->id | (queue_holds_copies(q) ? RECIPIENT_IS_HELD : 0));
     }
 }
 
@@ -243,6 +245,14 @@ static void add_held_copy(struct placing *p, const struct subscription *s, bool 
         note_recipient(p, s, status == 0 ? held : NULL);
 }
 
+/* After an adoption, the messages of a FIFO topic pass through the held queue for as long as that exists. */
+static bool follows_held_copies(const struct placing *p, const struct subscription *s,
+                                const struct queue_meta *own)
+{
+    return p->placement->needs_claim && metadata_held_queue(p->attempt->metadata, s) != NULL &&
+           subscription_policies_admit(p->f->service, s, own);
+}
+
 static void add_subscription(struct placing *p, const struct subscription *s, bool is_undecided)
 {
     if (subscription_is_held(p->f->service, s)) {
@@ -253,6 +263,10 @@ static void add_subscription(struct placing *p, const struct subscription *s, bo
         return;
     const struct metadata *m = p->attempt->metadata;
     const struct queue_meta *q = metadata_queue(m, s->vhost, s->queue);
+    if (q != NULL && !is_undecided && follows_held_copies(p, s, q)) {
+        add_held_copy(p, s, false);
+        return;
+    }
     int status = is_undecided ? attempt_reject_undecided(p->attempt) : add_queue(p, s, q);
     if (status != 0 && s->dead_letter_queue != NULL)
         status = add_queue(p, s, q = metadata_queue(m, s->vhost, s->dead_letter_queue));
@@ -274,8 +288,14 @@ static void add_if_claimed(struct placing *p, const struct subscription *s, cons
     if (recipient == NULL ||
         (!subscription_is_held(p->f->service, s) && subscription_withholds(p->f->service, s)))
         return;
-    const struct queue_meta *q = metadata_queue_by_id(cluster_metadata(p->f->service->cluster),
-                                                      load_be64(recipient + RECIPIENT_KEY_SIZE));
+    const struct metadata *m = p->attempt->metadata;
+    const uint64_t chosen = load_be64(recipient + RECIPIENT_KEY_SIZE), id = chosen & ~RECIPIENT_IS_HELD;
+    /* A held queue is deleted only after it has stored nothing for longer than a fan-out is repeated. */
+    if (chosen != id && metadata_queue_was_deleted(m, id)) {
+        add_subscription(p, s, false);
+        return;
+    }
+    const struct queue_meta *q = metadata_queue_by_id(m, id);
     if (q == NULL)
         (void)attempt_reject(p->attempt, ERR_NO_ROUTE,
                              "the queue did not take the message of FIFO topic '%s'; check its size limit, "

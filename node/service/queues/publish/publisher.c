@@ -186,6 +186,10 @@ static void record_outcome(struct publisher_message *m, const struct append_outc
         publisher_message_set_error(m, outcome->status, outcome->text);
     if (outcome->is_log_deleted && m->target.is_topic)
         publisher_message_set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
+    /* It may be a held queue. The original must stay, so that the next fan-out reaches the subscription. */
+    if (outcome->is_log_deleted && m->claim_role != CLAIM_NONE)
+        publisher_message_set_error(m, ERR_NOT_READY,
+                                    "a queue was deleted during the fan-out; send the message again");
 
     if (m->target.is_one_log && !outcome->is_log_deleted)
         m->outcome.offset = outcome->offset >= 0 ? m->target.first_offset + outcome->offset : -1;

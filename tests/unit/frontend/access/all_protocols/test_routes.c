@@ -1,12 +1,19 @@
 /* Tests the list of a topic's receivers, the denial of a team, and the adoption of stopped routes. */
 #include "node/service/queue_access.h"
+#include "node/service/queue_router/router.h"
 #include "proto/util/units.h"
 #include "tests/unit/frontend/access/all_protocols/fixture.h"
 
-#define SUBSCRIBED    MAKE("own#", "") "bind {'exchange':'news','destination':'own#'};"
-#define DELETE_ALICE  "!deleteUser {'user':'alice'};"
+#define SUBSCRIBED   MAKE("own#", "") "bind {'exchange':'news','destination':'own#'};"
+#define DELETE_ALICE "!deleteUser {'user':'alice'};"
+#define FIFO_SUBSCRIPTION                                                                                    \
+    "!putExchange {'exchange':'f.fifo','type':'x-sns'};" MAKE(                                               \
+        "own.fifo",                                                                                          \
+        "'order':'key','dedup-window':'5m'") "bind {'exchange':'f.fifo','destination':'own.fifo'};"
+#define ADOPT_FIFO    "!adoptRoute {'queue':'own.fifo','exchange':'f.fifo'};"
 #define TEAM          "User:Scope:own"
 #define ALERT_WAIT_MS 8000
+#define STEP_NS       UINT64_C(100000)
 
 static char listed[8192];
 
@@ -291,12 +298,8 @@ static void test_dead_letters_and_fifo_messages_are_held_too(void **state)
 {
     (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_EXCHANGE, "f.fifo"));
-    run(&readers[0],
-        SUBSCRIBED "!putExchange {'exchange':'f.fifo','type':'x-sns'};" MAKE(
-            "own.fifo",
-            "'order':'key','dedup-window':'5m'") "bind {'exchange':'f.fifo','destination':'own.fifo'};"
-                                                 "!" MAKE("first", "'ttl':'1ms','dead-letter':'exchange','"
-                                                                   "dead-letter-exchange':'news'"));
+    run(&readers[0], SUBSCRIBED FIFO_SUBSCRIPTION
+        "!" MAKE("first", "'ttl':'1ms','dead-letter':'exchange','dead-letter-exchange':'news'"));
     run(&readers[1], SUBSCRIBED DELETE_ALICE "!publishToQueue {'queue':'first','value':'v'};");
     for (int i = 0; i < 4; i++) /* Each one is repeated. */
         assert_int_equal(client_run(&node.admin, NULL, "publishToExchange",
@@ -314,6 +317,96 @@ static void test_dead_letters_and_fifo_messages_are_held_too(void **state)
     assert_int_equal(count_messages("own0"), 1);
     assert_int_equal(count_messages("own1"), 1);
     assert_int_equal(count_messages("own.fifo"), 2);
+}
+
+/* Repeats the message until it is confirmed, as the SDKs do. Returns the number of failures. */
+static unsigned publish_in_order(unsigned number)
+{
+    unsigned failures = 0;
+    while (client_run(&node.admin, NULL, "publishToExchange",
+                      "{'exchange':'f.fifo','key':'k','value':'<%u>','headers':{'" HEADER_DEDUP_ID "':'%u'}}",
+                      number, number) != 0)
+        assert_true(++failures < 10);
+    return failures;
+}
+
+static void expect_order(unsigned count)
+{
+    json_t *result;
+    char value[16];
+    pass_ms(3000);
+    assert_int_equal(client_run(&node.admin, &result, "browseQueue", "{'queue':'own.fifo'}"), 0);
+    const json_t *messages = json_object_get(result, "messages");
+    assert_int_equal(json_array_size(messages), count);
+    for (unsigned i = 0; i < count; i++) {
+        char *text = json_dumps(json_array_get(messages, i), 0);
+        snprintf(value, sizeof value, "<%u>", i);
+        assert_non_null(strstr(text, value));
+        free(text);
+    }
+    json_decref(result);
+}
+
+static void hold_fifo_messages(unsigned count)
+{
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_EXCHANGE, "f.fifo"));
+    run(readers, FIFO_SUBSCRIPTION DELETE_ALICE);
+    for (unsigned i = 0; i < count; i++)
+        publish_in_order(i);
+}
+
+static void test_fifo_messages_do_not_overtake_the_held_ones(void **state)
+{
+    (void)state;
+    hold_fifo_messages(3);
+    run(readers, ADOPT_FIFO);
+    for (unsigned i = 3; i < 8; i++) {
+        publish_in_order(i);
+        pass_ms(400);
+    }
+    expect_order(8);
+    sim_run_for(node.cluster.sim, 301 * NS_PER_S);
+    assert_int_equal(count_held_queues(), 0);
+    publish_in_order(8);
+    expect_order(9);
+}
+
+static bool is_removing(void *router)
+{
+    return !list_empty(&((struct queue_router *)router)->removals);
+}
+
+static void adopt_and_stay_idle(void **state)
+{
+    set_up(state);
+    hold_fifo_messages(1);
+    run(readers, ADOPT_FIFO);
+    sim_run_for(node.cluster.sim, 290 * NS_PER_S);
+}
+
+/* Runs with one seed repeat each other. Their publishes begin earlier and earlier, until one prevents the
+ * deletion. */
+static void test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives(void **state)
+{
+    setenv("SEED", "1", false);
+    adopt_and_stay_idle(state);
+    const uint64_t idle_ns = sim_now_ns(node.cluster.sim);
+    assert_true(sim_run_until(node.cluster.sim, 20 * NS_PER_S, is_removing,
+                              node.cluster.nodes[0]->service.queue_router));
+    uint64_t wait_ns = sim_now_ns(node.cluster.sim) - idle_ns + 2 * STEP_NS;
+    tear_down(state);
+
+    unsigned failures = 0;
+    for (bool is_deleted = true; is_deleted; wait_ns -= STEP_NS) {
+        adopt_and_stay_idle(state);
+        sim_run_for(node.cluster.sim, wait_ns);
+        failures += publish_in_order(1);
+        publish_in_order(2);
+        expect_order(3);
+        is_deleted = count_held_queues() == 0;
+        tear_down(state);
+    }
+    assert_int_not_equal(failures, 0);
 }
 
 static void test_deletion_through_kafka_names_the_routes_that_it_stops(void **state)
@@ -385,8 +478,10 @@ int main(void)
         TEST(test_endpoints_of_a_deleted_user_wait_for_their_adoption),
         TEST(test_dead_letters_and_fifo_messages_are_held_too),
         TEST(test_deletion_through_kafka_names_the_routes_that_it_stops),
+        TEST(test_fifo_messages_do_not_overtake_the_held_ones),
         TEST(test_held_copies_end_with_their_subscription),
         TEST(test_adoption_needs_each_right_of_the_creation),
+        cmocka_unit_test(test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
