@@ -117,7 +117,7 @@ struct sim_cluster_options {
                            have little memory. */
     bool has_default_throttle; /* If false, node 1 has the lowest limit. */
     bool stores_access;        /* If true, access-control is permissive. */
-    bool is_secure; /* If true, access-control is enforced, with the users of security/accounts.h. */
+    bool is_secure;       /* If true, access-control is enforced, with the users of security/accounts.h. */
     bool has_audit_topic; /* Needs `is_secure`. */
     uint64_t session_lifetime_ms;
     /* If not 0, nodes may join and change their addresses, and a node that is down for this long loses its
@@ -253,5 +253,11 @@ void cluster_unregister_loggers(struct sim_cluster *c);
 /* Returns true for a loss that the simulated operator accepts. A replica that doubts its last write may have
  * had the entries of another's hole, so the cluster cannot know that they were never committed. */
 bool cluster_is_uncommitted_hole(const struct sim_cluster *c, const Flotilla__KnownLoss *loss);
+
+/* Returns true if a node may have erased records from the middle of a log. */
+static inline bool sim_cluster_may_erase(const struct sim_cluster *cluster)
+{
+    return cluster->options.storage.erasure_deadline_ms != 0 || cluster->has_stepped_clock;
+}
 
 #endif

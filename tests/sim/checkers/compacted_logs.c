@@ -67,15 +67,10 @@ static int note_gap(void *end, const struct log_entry *entry)
     return 0;
 }
 
-static bool may_erase(const struct sim_cluster *cluster)
-{
-    return cluster->options.storage.erasure_deadline_ms != 0 || cluster->has_stepped_clock;
-}
-
 int64_t erased_end_offset(const struct sim_cluster *cluster, const struct partition *p, const struct log *log)
 {
     size_t count;
-    if (!may_erase(cluster))
+    if (!sim_cluster_may_erase(cluster))
         return -1;
     if (p != NULL && p->machine == NULL)
         return partition_start_offset(p) > 0 ? partition_start_offset(p) : -1;
@@ -91,7 +86,7 @@ void compacted_range_add_erased(struct compacted_range *range, const struct sim_
 {
     int64_t end = erased_end_offset(cluster, p, log);
     /* A catch-up can put the gaps of another replica into the active segment. */
-    if ((p == NULL || p->machine != NULL) && may_erase(cluster) &&
+    if ((p == NULL || p->machine != NULL) && sim_cluster_may_erase(cluster) &&
         log_first_index(log) <= log_last_index(log))
         (void)log_load(log, log_first_index(log), log_last_index(log), note_gap, &end);
     if (end >= 0)

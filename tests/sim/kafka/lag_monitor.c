@@ -2,6 +2,7 @@
 #include "tests/sim/kafka/lag_monitor.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
+#include "tests/sim/cluster.h"
 #include "tests/sim/kafka/assignment.h"
 #include <inttypes.h>
 
@@ -93,13 +94,21 @@ static bool read_record(struct lag_monitor *m, const struct record *record)
     return !key.failed && !value.failed && reader_left(&key) == 0 && reader_left(&value) == 0;
 }
 
+/* An erasure leaves gaps. The final check shows whether the node has repeated what they held. */
+static bool skips_records(const struct lag_monitor *m, const struct batch_header *next)
+{
+    struct history *h = m->client.options.history;
+    return next->base_offset > m->position && !sim_cluster_may_erase(h->ranks.cluster) &&
+           rank_of(h, "__consumer_offsets", 0, next->base_offset) >
+               rank_of(h, "__consumer_offsets", 0, m->position);
+}
+
 static bool read_batch(struct lag_monitor *m, const unsigned char *data, const struct batch_header *header)
 {
     struct batch_reader reader;
     struct record record;
     bool is_valid = true;
-    /* An erasure leaves gaps. The final check shows whether the node has repeated what they held. */
-    if (!batch_crc_ok(data, header))
+    if (!batch_crc_ok(data, header) || skips_records(m, header))
         return false;
     if (!batch_is_marker(header)) {
         if (batch_reader_init(&reader, data, header->size, BATCH_MAX_SIZE) != 0)
