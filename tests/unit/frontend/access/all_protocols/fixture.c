@@ -320,7 +320,7 @@ static void publish_with_nats(const char *subject, const char *body)
 {
     struct nats_client c;
     nats_client_open(&c, &node.cluster, 0, LOCAL_NODES_ADMIN);
-    nats_client_publish(&c, subject, "_INBOX.admin", NULL, body);
+    nats_client_publish(&c, subject, "_INBOX.admin", "Nats-Request-Info: " IMPOSTOR "\r\n", body);
     pass_ms(200);
     nats_client_close(&c);
 }
@@ -346,24 +346,28 @@ void send_secret(void)
     pass_ms(1500);
 }
 
-static bool has_secret(const void *data, size_t size)
+static bool contains(const void *data, size_t size, const char *text)
 {
-    return size > 0 && (memmem(data, size, SECRET, strlen(SECRET)) != NULL ||
-                        memmem(data, size, SECRET_BASE64, strlen(SECRET_BASE64)) != NULL);
+    return size > 0 && memmem(data, size, text, strlen(text)) != NULL;
+}
+
+bool has_received(const struct subscriber *r, const char *text)
+{
+    bool is_found = contains(r->posted.data, r->posted.size, text) ||
+                    (r->input != NULL && contains(r->input->data, r->input->size, text));
+    if (r->path->send == native) {
+        LIST_FOR_EACH (at, &r->native.received) {
+            const struct received *frame = LIST_ITEM(at, struct received, node);
+            is_found |= contains(frame->header, frame->head.header_length, text) ||
+                        contains(frame->payload.data, frame->payload.size, text);
+        }
+    }
+    return is_found;
 }
 
 bool was_reached(const struct subscriber *r)
 {
-    bool is_found = has_secret(r->posted.data, r->posted.size) ||
-                    (r->input != NULL && has_secret(r->input->data, r->input->size));
-    if (r->path->send == native) {
-        LIST_FOR_EACH (at, &r->native.received) {
-            const struct received *frame = LIST_ITEM(at, struct received, node);
-            is_found |= has_secret(frame->header, frame->head.header_length) ||
-                        has_secret(frame->payload.data, frame->payload.size);
-        }
-    }
-    return is_found;
+    return has_received(r, SECRET) || has_received(r, SECRET_BASE64);
 }
 
 void deny_sources(void)

@@ -21,6 +21,7 @@
 
 #define SECRET        "topsecret"
 #define SECRET_BASE64 "dG9wc2VjcmV0"
+#define IMPOSTOR      "impostor" /* The secret names this user, in other spellings of HEADER_USER. */
 
 enum { TEXT_SIZE = 1024, PATHS_MAX = 100 };
 
@@ -74,7 +75,7 @@ struct path {
 
 #define PUBLISH(exchange, key)                                                                               \
     "!publishToExchange {'exchange':'" exchange "','routing_key':'" key "','value':'" SECRET                 \
-    "','allow_unroutable':true};"
+    "','allow_unroutable':true,'headers':{'Flotilla-User':'" IMPOSTOR "','flotilla_user':'" IMPOSTOR "'}};"
 
 #define REPLACE_ALICE                                                                                        \
     "!deleteUser {'user':'alice'};!createUser {'name':'alice','password':'another password'};"
@@ -98,6 +99,7 @@ void deny_sources(void);
 void deny_sources_to(const char *principal);
 void revoke_sources(void);
 void send_secret(void);
+bool has_received(const struct subscriber *r, const char *text);
 bool was_reached(const struct subscriber *r);
 
 /* ---- the values of path.send ---- */

@@ -143,6 +143,27 @@ static void test_every_path_delivers_after_an_unrelated_change(void **state)
     assert_int_equal(count_failures(is_any), 0);
 }
 
+/* The receivers of a new protocol count as lenient until it is listed here. */
+static bool compares_names_exactly(const struct path *path)
+{
+    return path->send == native || path->send == http || path->send == kafka || path->send == amqp ||
+           path->send == amqp1 || path->send == sqs || path->send == pulsar;
+}
+
+static void test_no_path_delivers_a_header_that_its_receiver_would_trust(void **state)
+{
+    unsigned carriers = 0;
+    (void)state;
+    open_paths();
+    assert_int_equal(count_failures(is_any), 0);
+    for (size_t i = 0; i < COUNT(paths); i++) {
+        carriers += has_received(&readers[i], IMPOSTOR);
+        if (has_received(&readers[i], IMPOSTOR) && !compares_names_exactly(&paths[i]))
+            fail_msg("row %zu (%s) has received a forged identity", i, paths[i].requests);
+    }
+    assert_int_not_equal(carriers, 0);
+}
+
 static void test_no_path_delivers_after_a_denial_of_its_source(void **state)
 {
     (void)state;
@@ -290,6 +311,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_every_path_delivers_after_an_unrelated_change),
+        TEST(test_no_path_delivers_a_header_that_its_receiver_would_trust),
         TEST(test_no_path_delivers_after_a_denial_of_its_source),
         TEST(test_no_path_delivers_after_a_denial_of_the_users_scope),
         TEST(test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope),
