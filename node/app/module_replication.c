@@ -13,6 +13,7 @@
 #include "node/rpc/claims.h"
 #include "node/service/forwarding.h"
 #include "node/service/groups/coordinators.h"
+#include "node/service/holds.h"
 #include "node/service/storage_quota.h"
 #include "node/session/authorize.h"
 #include "node/transaction/runtime.h"
@@ -244,7 +245,7 @@ static int create_queue_runtime(struct module_start *s)
                                                   .transaction_max_timeout_ms =
                                                       n->config.transaction_max_timeout_ms,
                                                   .admit = storage_quota_admit,
-                                                  .hold_yields = storage_quota_ends_hold,
+                                                  .hold_yields = hold_yields,
                                                   .admit_data = &n->service,
                                                   .republish = server_republish,
                                                   .republish_data = &n->server,

@@ -30,6 +30,8 @@ bool partition_is_moving_start(const struct partition *p);
 int64_t partition_logged_start_offset(const struct partition *p);
 /* Returns the offset below which the partition's queues need no record; at most the high watermark. */
 int64_t retention_held_offset(const struct partition *p);
+/* Works like retention_held_offset, but ignores the mere readers who are behind `overdue_offset`. */
+int64_t retention_held_against_erasure(const struct partition *p, int64_t overdue_offset);
 
 /* Returns the log start offset that would free all deleted records, and all that a private topic's queue has
  * settled. */

@@ -22,9 +22,10 @@ struct erasure_round {
 
     /* The beginning of the round. */
     int64_t began_ms, due_ms;
-    int64_t end_offset;   /* The high watermark. */
-    int64_t start_offset; /* The log start offset that frees the deleted and the settled records. */
-    bool is_hastened;     /* The leader no longer waits until its decisions are worth their cost. */
+    int64_t end_offset;     /* The high watermark. */
+    int64_t start_offset;   /* The log start offset that frees the deleted and the settled records. */
+    int64_t overdue_offset; /* `end_offset` once the round has lasted a whole interval, and before that 0. */
+    bool is_hastened;       /* The leader no longer waits until its decisions are worth their cost. */
     bool has_erased_index;
     const char *obstacle; /* What the round, or its incomplete predecessor, has waited for. May be NULL. */
 

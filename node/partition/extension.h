@@ -30,8 +30,9 @@ struct partition_extension {
     /* Reports that partition_leader_term may have changed. A deposed leader can apply its successor's entries
      * before this call. */
     void (*role_changed)(void *state);
-    /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). */
-    int64_t (*held_offset)(void *state);
+    /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). It ignores a
+     * mere reader of the topic who is behind `overdue_offset`, which may be 0. */
+    int64_t (*held_offset)(void *state, int64_t overdue_offset);
     /* Only for a private topic. The first returns the held offset or, if settled records follow it, an offset
      * after the last of them. The second makes the leader move the held offset there, whatever that costs. */
     int64_t (*settled_end)(void *state);

@@ -36,10 +36,16 @@ static const uint64_t full_check_ns = NS_PER_S;
 
 static void partition_retain(struct partition *p);
 
+int64_t retention_held_against_erasure(const struct partition *p, int64_t overdue_offset)
+{
+    int64_t held =
+        p->extension != NULL ? p->extension->held_offset(p->extension_state, overdue_offset) : INT64_MAX;
+    return held < p->high_watermark ? held : p->high_watermark;
+}
+
 int64_t retention_held_offset(const struct partition *p)
 {
-    int64_t held = p->extension != NULL ? p->extension->held_offset(p->extension_state) : INT64_MAX;
-    return held < p->high_watermark ? held : p->high_watermark;
+    return retention_held_against_erasure(p, 0);
 }
 
 static struct kept_entries kept_entries_of(const struct partition *p)

@@ -311,13 +311,13 @@ static int on_restore(void *data, const void *state, size_t size)
     return mover_restore(mover_of(e), s.mover, s.mover_size);
 }
 
-static bool hold_yields(const struct queue_replica *r, uint64_t queue_id)
+static bool hold_yields(const struct queue_replica *r, uint64_t queue_id, bool delays_erasure)
 {
     return !r->log->is_private && r->runtime->hold_yields != NULL &&
-           r->runtime->hold_yields(r->runtime->data, r->log->id, queue_id);
+           r->runtime->hold_yields(r->runtime->data, r->log->id, queue_id, delays_erasure);
 }
 
-uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
+static uint64_t find_slowest_queue(const struct queue_engine *e, int64_t overdue_offset, int64_t *held)
 {
     const struct queue_replica *r = &e->replica;
     uint64_t id = 0;
@@ -333,7 +333,7 @@ uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
         if (ahead != NULL && !r->log->is_private && queue_state_next_needed(ahead, 0) < offset)
             offset = queue_state_next_needed(ahead, 0);
         if ((q->flags & (QUEUE_HOLDS_LOG | QUEUE_UNSUBSCRIBED)) == QUEUE_HOLDS_LOG && offset < *held &&
-            !hold_yields(r, q->id)) {
+            !hold_yields(r, q->id, offset < overdue_offset)) {
             *held = offset;
             id = q->id;
         }
@@ -341,11 +341,16 @@ uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
     return id;
 }
 
-static int64_t on_held_offset(void *data)
+uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
+{
+    return find_slowest_queue(e, 0, held);
+}
+
+static int64_t on_held_offset(void *data, int64_t overdue_offset)
 {
     const struct queue_engine *e = data;
     int64_t held;
-    queue_engine_slowest_queue(e, &held);
+    find_slowest_queue(e, overdue_offset, &held);
     /* The records of a private log can be committed before the creation of its queue. */
     return e->replica.log->is_private && e->replica.committed.queues.count == 0 ? 0 : held;
 }
@@ -353,7 +358,7 @@ static int64_t on_held_offset(void *data)
 static int64_t on_settled_end(void *data)
 {
     const struct queue_replica *r = &((const struct queue_engine *)data)->replica;
-    int64_t end = on_held_offset(data);
+    int64_t end = on_held_offset(data, 0);
     for (size_t i = 0; i < r->committed.queues.count; i++)
         end = max_i64(end, relocation_pinned_end(r->log, r->committed.queues.items[i]));
     return end;

@@ -607,10 +607,10 @@ static int on_restore(void *state, const void *bytes, size_t size)
     return l->log.listener->restore(l->log.listener_data, bytes, size);
 }
 
-static int64_t on_held_offset(void *state)
+static int64_t on_held_offset(void *state, int64_t overdue_offset)
 {
     struct partition_log *l = state;
-    return l->log.listener->held_offset(l->log.listener_data);
+    return l->log.listener->held_offset(l->log.listener_data, overdue_offset);
 }
 
 static int64_t on_settled_end(void *state)

@@ -372,10 +372,10 @@ static const struct record *notify(void *data, const struct subscription *s, con
     return o->notify != NULL ? o->notify(o->data, s, q, letter, has_envelope) : NULL;
 }
 
-static bool hold_yields(void *data, uint64_t log_id, uint64_t queue_id)
+static bool hold_yields(void *data, uint64_t log_id, uint64_t queue_id, bool delays_erasure)
 {
     const struct queue_runtime_options *o = &((struct queue_runtime *)data)->options;
-    return o->hold_yields != NULL && o->hold_yields(o->admit_data, log_id, queue_id);
+    return o->hold_yields != NULL && o->hold_yields(o->admit_data, log_id, queue_id, delays_erasure);
 }
 
 struct queue_log_leader queue_runtime_leader(const struct queue_runtime *runtime, uint64_t log_id)

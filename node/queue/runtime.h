@@ -33,7 +33,7 @@ struct queue_runtime_options {
     batch_admit_fn *admit; /* For transient queues and for moves. May be NULL. */
     void *admit_data;
     /* See struct queue_engine_runtime. It receives `admit_data`, and may be NULL. */
-    bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id);
+    bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id, bool delays_erasure);
     republish_fn *republish;
     void *republish_data;
     struct forwarding_guard guard;

@@ -549,38 +549,20 @@ int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpo
     return 0;
 }
 
-/* ---- holds ---- */
+/* ---- queries ---- */
 
-/* Any other user could fill the quota anyway. */
-static bool is_mere_reader(struct service *s, const Flotilla__Author *author, const struct topic_meta *topic)
+bool storage_quota_is_near(struct service *s, uint64_t log_id)
 {
-    struct session session;
-    session_init_author(&session, &s->sessions, author);
-    return strcmp(sessions_account(&s->sessions, topic->owner),
-                  sessions_account(&s->sessions, author->user)) != 0 &&
-           !authorize_permits(&session, ACL_WRITE, ACL_TOPIC, topic->name) &&
-           !authorize_permits(&session, ACL_ALTER_CONFIGS, ACL_TOPIC, topic->name);
-}
-
-bool storage_quota_ends_hold(void *service, uint64_t log_id, uint64_t queue_id)
-{
-    struct service *s = service;
     struct storage_quotas *q = s->storage_quotas;
-    /* Metadata that is behind may lack a higher quota or a new right. */
-    if (q == NULL || !cluster_metadata_current(s->cluster) || !access_is_ready(&s->sessions))
+    if (q == NULL)
         return false;
-    const struct metadata *m = metadata_of(q);
-    const struct queue_meta *queue = metadata_queue_by_id(m, queue_id);
-    struct log_facts facts = facts_of(m, log_id);
-    if (facts.limit_bytes == 0 || queue == NULL || queue->topic_author == NULL)
+    struct log_facts facts = facts_of(metadata_of(q), log_id);
+    if (facts.limit_bytes == 0)
         return false;
     const struct account *a =
         tightest_account(q, log_of(q, log_id, facts.owner), BATCH_ADDS, &facts.limit_bytes);
-    return a->used_bytes >= facts.limit_bytes - facts.limit_bytes / HEADROOM_DIVISOR &&
-           is_mere_reader(s, queue->topic_author, metadata_topic_by_id(m, queue->topic_id));
+    return a->used_bytes >= facts.limit_bytes - facts.limit_bytes / HEADROOM_DIVISOR;
 }
-
-/* ---- queries ---- */
 
 int64_t storage_quota_used_bytes(const struct service *s, const char *user)
 {

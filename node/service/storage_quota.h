@@ -23,10 +23,8 @@ void storage_quotas_review(struct service *s);
 int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
                         struct error *error);
 
-/* Returns true if the attached queue must not suspend the retention of the partition now, because a mere
- * reader has created it, and the topic's owner is about to reach its quota (decision 195). */
-bool storage_quota_ends_hold(void *service, uint64_t log_id, uint64_t queue_id);
-
+/* Returns true if the owner of the log is about to reach a quota. */
+bool storage_quota_is_near(struct service *s, uint64_t log_id);
 /* Returns the bytes that the user's logs take, or for NULL the most of any user under the default quota.
  * Returns -1 while a size is unknown. */
 int64_t storage_quota_used_bytes(const struct service *s, const char *user);

@@ -63,6 +63,7 @@ static void begin_round(struct partition *p, int64_t now_ms, int64_t due_ms)
     r->due_ms = due_ms;
     r->end_offset = partition_high_watermark(p);
     r->start_offset = retention_erasure_offset(p);
+    r->overdue_offset = 0;
     r->is_hastened = r->has_erased_index = false;
     sm_move(&r->machine, WATCHING);
 }
@@ -106,6 +107,11 @@ int64_t erasure_compaction_offset(const struct partition *p)
 {
     const struct erasure_round *r = &partition_cleaner(p)->erasure;
     return r->is_hastened ? r->end_offset : 0;
+}
+
+int64_t erasure_held_offset(const struct partition *p)
+{
+    return retention_held_against_erasure(p, partition_cleaner(p)->erasure.overdue_offset);
 }
 
 /* The end of a queue's settled records is an upper limit, which a relocation can lower. */
@@ -154,7 +160,7 @@ static const char *find_obstacle(const struct partition *p)
         return retention_held_offset(p) < wanted_start(p) ? "unsettled messages precede settled ones"
                                                           : "the leader has not trimmed the log";
     if (awaits_compaction(p))
-        return retention_held_offset(p) < partition_cleaner(p)->erasure.end_offset
+        return erasure_held_offset(p) < partition_cleaner(p)->erasure.end_offset
                    ? "an attached queue holds records back from compaction; see flotilla topic describe"
                    : "the log is not compacted";
     return partition_cleaner(p)->erasure.has_erased_index ? NULL : "the index by subject is not rebuilt";
@@ -258,6 +264,7 @@ static void watch(struct partition *p, struct erasure_check *check)
 {
     struct erasure_round *r = round_of(p);
     r->is_hastened = check->now_ms >= r->due_ms - check->interval_ms / 2;
+    r->overdue_offset = check->now_ms >= r->began_ms + check->interval_ms ? r->end_offset : 0;
     if (r->is_hastened)
         retention_hasten(p, wanted_start(p));
     if (check->now_ms < r->due_ms || check->seals_left == 0)

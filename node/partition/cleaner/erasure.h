@@ -26,6 +26,9 @@ const char *erasure_obstacle(const struct partition *p);
 
 /* Returns the offset up to which the leader must compact the log now, or 0. */
 int64_t erasure_compaction_offset(const struct partition *p);
+/* Returns the offset from which attached queues keep the log from being compacted. A mere reader of the topic
+ * can do that only until the round has waited a whole interval for it. */
+int64_t erasure_held_offset(const struct partition *p);
 
 bool erasure_awaits_pass(const struct partition *p);
 /* Moves the round's work to the pass, and returns the offset below which that rewrites the log. */

@@ -107,8 +107,7 @@ static void merge_report(struct cleaner_report *least, struct cleaner_report rep
 /* Undecided transactions and the unsettled messages of attached queues must stay as they are. */
 static int64_t limit_offset(const struct partition *p)
 {
-    int64_t stable = partition_last_stable_offset(p), held = retention_held_offset(p);
-    return held < stable ? held : stable;
+    return min_i64(partition_last_stable_offset(p), erasure_held_offset(p));
 }
 
 static bool next_command(const struct partition *p, struct batch_compact *command)

@@ -78,7 +78,7 @@ struct queue_engine_runtime {
     const struct record *(*notify)(void *data, const struct subscription *s, const struct queue_meta *q,
                                    const struct record *letter, bool *has_envelope);
     /* Returns true if an attached queue's `hold` has no effect now. May be NULL. */
-    bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id);
+    bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id, bool delays_erasure);
     /* Works like queue_link_backlog_bytes. May be NULL. */
     size_t (*backlog_bytes)(void *data, uint32_t node_id);
     /* Works like queue_link_send. */

@@ -196,7 +196,7 @@ static bool sweep(struct memory_log *m)
 
 static void trim(struct memory_log *m)
 {
-    free_batches_below(m, m->log.listener->held_offset(m->log.listener_data));
+    free_batches_below(m, m->log.listener->held_offset(m->log.listener_data, 0));
     if (sweep(m))
         schedule(m);
 }

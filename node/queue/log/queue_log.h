@@ -41,8 +41,8 @@ struct queue_log_listener {
      * may not reflect the snapshot yet. */
     int (*restore)(void *data, const void *state, size_t size);
     /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,
-     * and a private log is trimmed up to it. */
-    int64_t (*held_offset)(void *data);
+     * and a private log is trimmed up to it. struct partition_extension explains `overdue_offset`. */
+    int64_t (*held_offset)(void *data, int64_t overdue_offset);
     /* These two work like those of struct partition_extension. Only a private partition calls them. */
     int64_t (*settled_end)(void *data);
     void (*release_below)(void *data, int64_t offset);

@@ -182,10 +182,10 @@ static int on_restore(void *data, const void *state, size_t size)
     return status;
 }
 
-static int64_t on_held_offset(void *data)
+static int64_t on_held_offset(void *data, int64_t overdue_offset)
 {
     const struct log_tap *t = data;
-    return t->listener->held_offset(t->engine);
+    return t->listener->held_offset(t->engine, overdue_offset);
 }
 
 static int64_t on_settled_end(void *data)

@@ -88,8 +88,9 @@ static int on_restore(void *data, const void *state, size_t size)
     return 0;
 }
 
-static int64_t on_held_offset(void *data)
+static int64_t on_held_offset(void *data, int64_t overdue_offset)
 {
+    (void)overdue_offset;
     return ((struct world *)data)->held_offset;
 }
 

@@ -63,7 +63,7 @@ void rig_commit(struct rig *r, size_t count)
         apply(replica, r->committed - 1, &entry);
         if (entry.req != NULL)
             entry.req->cb(entry.req, 0);
-        int64_t held = REPORT(r->leader, held_offset);
+        int64_t held = REPORT(r->leader, held_offset, 0);
         if (r->trims && held > r->start_offset)
             r->start_offset = held < r->leader->high_watermark ? held : r->leader->high_watermark;
     }
@@ -648,7 +648,7 @@ void rig_run(struct rig *r, uint64_t duration_ms)
 
 int64_t rig_held_offset(struct rig *r, unsigned replica)
 {
-    return REPORT(&r->replicas[replica], held_offset);
+    return REPORT(&r->replicas[replica], held_offset, 0);
 }
 
 int64_t rig_id_at(struct rig *r, int64_t offset)

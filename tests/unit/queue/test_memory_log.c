@@ -50,8 +50,9 @@ static int on_state_applied(void *data, uint64_t index, const void *entry, size_
     return 0;
 }
 
-static int64_t held_offset(void *data)
+static int64_t held_offset(void *data, int64_t overdue_offset)
 {
+    (void)overdue_offset;
     return ((struct fixture *)data)->held_offset;
 }
 

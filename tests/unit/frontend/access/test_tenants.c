@@ -1,11 +1,11 @@
 /* Tests that what one user stores neither crowds out others, nor outranks an administrator, nor reveals
  * content. tests/hostile draws such definitions at random. */
-#include "node/service/queue_access.h"
 #include "node/cluster/metadata/log/command_table.h"
 #include "node/cluster/metadata/topic_config.h"
 #include "node/env/pace.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
 #include "tests/unit/frontend/access/share_fixture.h"
 
@@ -392,6 +392,38 @@ static void test_setting_that_names_an_object_needs_a_right_on_it(void **state)
     assert_true(denials >= 3);
 }
 
+static void erase_soon(struct node_config *config)
+{
+    config->retention_check_ms = 100;
+    config->erasure_deadline_ms = 80 * 1000;
+}
+
+static void test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval(void **state)
+{
+    (void)state;
+    for (unsigned may_write = 0; may_write < 2; may_write++) {
+        access_node_open(&node, seed, erase_soon);
+        access_node_connect(&node, &alice, "alice");
+        allow_all(ACL_QUEUE);
+        access_node_add_rule(&node, alice_may(may_write ? ACL_ALL : ACL_READ, ACL_TOPIC, "people"));
+        MUST(&node.admin, "createTopic",
+             "{'name': 'people', 'partitions': 1, 'settings': {'cleanup.policy': 'compact'}}");
+        MUST(&alice, "putQueue", "{'queue': 'tap', 'settings': {'topic': 'people'}}");
+        MUST(&node.admin, "produceRecord", "{'topic': 'people', 'key': 'k', 'value': 'secret'}");
+        MUST(&node.admin, "produceRecord", "{'topic': 'people', 'key': 'k', 'value': 'gone'}");
+        const char *partition = "{'topic': 'people', 'partition': 0, 'offset': 0}";
+        run_loop_for(node.cluster.env, 9 * 1000);
+        assert_true(shows(&node.admin, "secret", "readRecords", partition));
+        run_loop_for(node.cluster.env, 20 * 1000);
+        assert_int_equal(shows(&node.admin, "secret", "readRecords", partition), may_write);
+        assert_true(shows(&alice, "gone", "browseQueue", "{'queue': 'tap'}"));
+        run_loop_for(node.cluster.env, 70 * 1000);
+        assert_int_equal(shows(&node.admin, "erasure_overdue", "listAlerts", "{}"), may_write);
+        client_close(&alice);
+        access_node_close(&node);
+    }
+}
+
 static void test_contract_needs_the_right_to_read_its_subject(void **state)
 {
     static const char *const denied[][2] = {
@@ -503,6 +535,7 @@ int main(void)
         TEST(test_sources_of_a_policy_are_charged_and_paced),
         TEST(test_internal_queues_of_every_virtual_host_are_closed),
         TEST(test_setting_that_names_an_object_needs_a_right_on_it),
+        cmocka_unit_test(test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval),
         TEST(test_contract_needs_the_right_to_read_its_subject),
         TEST(test_contract_from_a_policy_does_not_describe_a_foreign_schema),
         TEST(test_removal_by_content_needs_the_right_to_read),
