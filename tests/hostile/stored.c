@@ -21,7 +21,8 @@ enum {
     ROUNDS = 4,
     DRAWS_PER_ROUND = 40,
     COPIES = 150, /* Of some definitions, so that a small cost of each adds up. */
-    /* In units of the meter's reference. The costliest event so far has taken about 7. */
+    /* In units of the meter's reference. The costliest events take about 10, and mostly copy into fresh
+     * memory: the snapshot of a full table of definitions, and one message for hundreds of queues. */
     EVENT_COST_MAX = 15,
     ROUTING_KEYS = 3000,
     PREVIEWED_POLICIES = 1000,
