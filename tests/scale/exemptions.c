@@ -9,6 +9,7 @@ enum {
 
 const struct exemption exemptions[] = {
     {"idle scrape", "queues groups", CPU, "monitoring reports every queue and group"},
+    {"idle", "bindings", CPU | PERIODIC, "changes cause one paced search for stopped routes in a minute"},
     {"restart_leader", "queues bindings groups users acls quotas", CPU | READS | SYNCS,
      "a start loads every object"},
     {"quota_create", "queues", CPU,

@@ -133,7 +133,8 @@ static bool judge(const struct run *r, const struct row *row)
         printf("  FAILED: run `scale --explain %s %s`\n", r->dimension->name, row->operation->name);
         return false;
     }
-    if (e->reason != NULL && find_growth(r, row, EXEMPT_PERCENT_MIN) == 0 && !r->is_quick) {
+    if (e->reason != NULL && find_growth(r, row, EXEMPT_PERCENT_MIN) == 0 && !(e->counts & PERIODIC) &&
+        !r->is_quick) {
         puts("  FAILED: nothing grows; remove this pair from exemptions.c");
         return false;
     }

@@ -27,7 +27,9 @@ extern const struct operation operations[];
 /* A deliberate fault that makes every count follow the backlog. */
 extern const struct operation sabotaged_operation;
 
-/* Growth that is accepted. It must occur for every pair of a listed operation and a listed dimension. */
+/* Growth that is accepted. It must occur for every pair of a listed operation and a listed dimension, unless
+ * `counts` has PERIODIC: such work may miss the measurement. */
+enum { PERIODIC = 1 << COUNTS };
 struct exemption {
     const char *operations, *dimensions; /* Names, separated by spaces. */
     unsigned counts;                     /* The counts that may grow, as bits 1 << enum count. */
