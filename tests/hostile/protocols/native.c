@@ -52,7 +52,8 @@ static void open_connection(struct attacker *c)
         access_node_connect(n, client, HOSTILE_USER);
     if (c->attack->type == FRAME_CREDIT)
         open_stream(c, FRAME_SUBSCRIBE, "subscription=1 topic_id=$ID");
-    if (c->attack->type == FRAME_QUEUE_SETTLE)
+    /* A user may send one of the largest frames at a time, and her unread delivery would stall that one. */
+    if (c->attack->type == FRAME_QUEUE_SETTLE && c->attack->shape != SHAPE_LARGEST)
         open_stream(c, FRAME_QUEUE_RECEIVE, "vhost=/ prefetch=1 queue=" HOSTILE_QUEUE);
     read_pool_close(&client->pool);
     c->wire = &client->wire;
