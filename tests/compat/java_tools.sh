@@ -117,7 +117,7 @@ reassign() { # Moves a partition from node 1 to nodes 2 and 3.
     echo "{\"partitions\":[{\"topic\":\"$name\",\"partition\":0,\"replicas\":[2,3]}],\"version\":1}" >"$work/plan.json"
     has 'Successfully started' "$("${command[@]}" "${plan[@]}" --execute --additional --throttle 1000000)" &&
         eventually 'Clearing topic-level throttles' "${command[@]}" "${plan[@]}" --verify &&
-        has 'Replicas: 2,3.*Isr: 2,3' "$("${topics[@]}" --describe)"
+        eventually 'Replicas: 2,3.*Isr: 2,3' "${topics[@]}" --describe
 }
 kill_() {
     topic "$t-kill" 1

@@ -364,6 +364,9 @@ static void print_description(const json_t *topic, bool all)
     if (cli_member(topic, "owner") != NULL) {
         printf("\nowner: %s\n", cli_member_text(topic, "owner"));
     }
+    if (cli_member(topic, "declared_replicas") != NULL) {
+        printf("\nreplicas: two were declared, and a third one lets the topic tolerate a failure\n");
+    }
     if (cli_member_integer(topic, "replicas") == 2) {
         fflush(stdout);
         warn_about_two_replicas(cli_member_text(topic, "name"));

@@ -8,6 +8,7 @@
 #include "node/api/operations/queues.h"
 #include "node/api/permissions/permissions.h"
 #include "node/api/values.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/config/config.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/authority.h"
@@ -103,8 +104,8 @@ static void add_replicas(const struct apply_job *job, struct definitions *set, s
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         uint32_t count = partition_target(&topic->partitions[i]).count;
         bool is_as_given = count == given || (given == 2 && count == 3); /* See decision 140. */
-        if (!is_as_given && count > highest)
-            highest = count;
+        if (!is_as_given && partition_declared_factor(&topic->partitions[i]) > highest)
+            highest = partition_declared_factor(&topic->partitions[i]);
     }
     add_number(set, d, "replicas", highest != 0 ? highest : given);
 }

@@ -6,6 +6,7 @@
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/routes.h"
 #include "node/api/values.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/config/config.h"
 #include "node/service/topic_figures.h"
 #include "node/service/visible_owner.h"
@@ -79,7 +80,9 @@ static const struct field migration_fields[] = {
         STRING("owner", OPTIONAL, "The user whose storage quota applies, unless anonymous or hidden."),      \
         OBJECT("migration", OPTIONAL, migration_fields, "Set if a migration has created the topic."),        \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
-        INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
+        INTEGER("replicas", REQUIRED, "The replication factor of the first partition."),                     \
+        INTEGER("declared_replicas", OPTIONAL,                                                               \
+                "Set if that partition has a spare replica beyond this number.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
 static const struct field listed_fields[] = {
@@ -148,6 +151,9 @@ static json_t *summarize(const struct session *session, const struct topic_meta 
 {
     json_t *summary = create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
                                      partition_target(&topic->partitions[0]).count);
+    if (partition_has_spare(&topic->partitions[0]))
+        json_object_set_new(summary, "declared_replicas",
+                            json_integer(partition_declared_factor(&topic->partitions[0])));
     /* The rest needs the same right as the settings. */
     api_set_management(summary, &(struct management){.manager = topic->management.manager});
     if (view_visible_owner(session, ACL_TOPIC, topic->name, topic->owner) != NULL)

@@ -1,5 +1,6 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/cluster/metadata/shares/state_memory.h"
 #include "node/cluster/operations/pending.h"
 #include "node/env/core_count.h"
@@ -141,6 +142,9 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     bool needs_space = added.count > 0 || (sets && r->request->requester[0] != '\0');
     if (needs_space && plan_place_requested(r, plan, &added, topic->owner) != 0) {
         return PLAN_RESPOND;
+    }
+    if (partition_has_spare(&topic->partitions[0])) {
+        plan_mark_spares(plan, added.count);
     }
     plan_fill_reply(r, topic->id, after, added.replicas);
     if (request->only_check || (after == before && !sets && request->n_reset == 0)) {

@@ -223,6 +223,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                    "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
                    added.count, added.replicas);
     if (added.replicas > factor.replicas) {
+        plan_mark_spares(plan, added.count);
         LOG(cluster_logger(c), LOG_INFO,
             "a topic gets three replicas instead of two, so that it tolerates a failure", "topic=%s",
             request->name);

@@ -180,6 +180,13 @@ int plan_place_or_reject(struct controller_request *r, struct candidates *candid
     return rc == 0 ? 0 : reject_over_capacity(r, candidates, added->count, added->replicas);
 }
 
+void plan_mark_spares(struct plan *plan, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        plan->records[i].own_factor = plan->records[i].n_replicas == 3 ? 2 : 0;
+    }
+}
+
 void plan_free(struct plan *plan)
 {
     free(plan->partitions);

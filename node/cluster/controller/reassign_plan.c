@@ -4,6 +4,7 @@
 #include "node/base/id_map.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/candidates.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
@@ -130,6 +131,17 @@ static int check_safety(struct reassignment *a, const struct topic_meta *topic,
 
 /* ---- moving partitions ---- */
 
+/* The present third replica stays if it can, so that a repeated request moves no data. Without a third host,
+ * the partition grows when one joins. */
+static void add_spare(struct reassignment *a, const struct node_set *current, struct new_target *target)
+{
+    if (current->count >= 3 && node_set_on_host(&target->nodes, current->ids[2]) == 0 &&
+        candidates_find(&a->candidates, current->ids[2]) != NULL)
+        node_set_add(&target->nodes, current->ids[2]);
+    target->own_factor =
+        placement_extend(a->candidates.nodes, a->candidates.count, &target->nodes, 3) ? 2 : 3;
+}
+
 static int plan_move(struct reassignment *a, const struct topic_meta *topic, const struct partition_meta *p,
                      const Flotilla__PartitionChangePlan *change, struct new_target *target)
 {
@@ -140,14 +152,18 @@ static int plan_move(struct reassignment *a, const struct topic_meta *topic, con
         p, &target->nodes);
     if (rc != 0)
         return rc;
-    if (r->request->move_partitions->keep_replication_factor && target->nodes.count != current.count)
+    const bool has_spares = change->action == PARTITION_REASSIGN;
+    const unsigned factor = has_spares ? partition_declared_factor(p) : current.count;
+    if (r->request->move_partitions->keep_replication_factor && target->nodes.count != factor)
         return controller_reject(
             r, ERR_INVALID_REPLICATION,
-            "the replication factor would change from %u to %u, which the request forbids", current.count,
+            "the replication factor would change from %u to %u, which the request forbids", factor,
             target->nodes.count);
     target->reason = MOVE_REQUESTED;
-    target->is_pinned = change->action == PARTITION_MOVE;
-    if (target->nodes.count != current.count)
+    target->is_pinned = change->action != PARTITION_MOVE_UNPINNED;
+    if (has_spares && target->nodes.count == 2)
+        add_spare(a, &current, target);
+    else if (target->nodes.count != factor)
         target->own_factor = (uint8_t)target->nodes.count;
     return check_safety(a, topic, p, &target->nodes);
 }
@@ -185,6 +201,7 @@ static int plan_action(struct reassignment *a, const struct topic_meta *topic, c
     switch (change->action) {
     case PARTITION_MOVE:
     case PARTITION_MOVE_UNPINNED:
+    case PARTITION_REASSIGN:
         return plan_move(a, topic, p, change, target);
     case PARTITION_CANCEL:
         return plan_cancel(a, p, target);

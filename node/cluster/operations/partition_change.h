@@ -15,6 +15,9 @@ enum partition_action {
      * replica, a replica that the move has added stays in its place. */
     PARTITION_CANCEL = 2,
     PARTITION_UNPIN = 3,
+    /* Works like PARTITION_MOVE for a Kafka client, to which two nodes tolerate a failure. They get a spare.
+     */
+    PARTITION_REASSIGN = 4,
 };
 
 struct partition_change {

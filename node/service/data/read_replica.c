@@ -1,7 +1,8 @@
 /* Matches the client's rack against those of a partition's replicas. */
+#include "node/service/data/read_replica.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/partition/partition.h"
 #include "node/service/addresses.h"
-#include "node/service/data/read_replica.h"
 #include "node/service/metadata_view.h"
 #include <string.h>
 
@@ -34,6 +35,11 @@ uint32_t read_replica_choose(const struct session *session, const struct partiti
 {
     const struct service *s = session->service;
     if (rack.size == 0 || is_in_rack(s, cluster_self(s->cluster), rack))
+        return 0;
+    /* Kafka's clients cannot be sent to a replica that Metadata omits. */
+    const struct partition_meta *meta;
+    if (metadata_topic_by_group(view_metadata(s), partition_group_id(leader), &meta) != NULL &&
+        partition_has_spare(meta))
         return 0;
     unsigned count;
     const struct raft_group *group = partition_group(leader);

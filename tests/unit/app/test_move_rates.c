@@ -76,8 +76,7 @@ static int tear_down(void **state)
 
 static void move(const char *name)
 {
-    const int32_t from = (int32_t)topic(name)->partitions[0].replicas[0];
-    struct kafka_alter_reassignments_request_partition partition = {0, {(int32_t[]){from, 3}, 2}};
+    struct kafka_alter_reassignments_request_partition partition = {0, {(int32_t[]){3}, 1}};
     struct kafka_alter_reassignments_request_topic item = {kafka_string_of(name), {&partition, 1}};
     struct kafka_alter_reassignments_request request = {WAIT_MS, true, {&item, 1}};
     struct kafka_alter_reassignments_response response;

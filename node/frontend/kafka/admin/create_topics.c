@@ -163,7 +163,10 @@ static bool fill(const struct admin_item *item, const struct kafka_create_topics
         return true;
     }
     t->num_partitions = (int32_t)item->req.partitions;
-    t->replication_factor = (int16_t)item->req.replicas;
+    const bool has_spare =
+        requested->replication_factor == 2 ||
+        (requested->assignments.count > 0 && requested->assignments.items[0].broker_ids.count == 2);
+    t->replication_factor = has_spare ? 2 : (int16_t)item->req.replicas;
     return fill_configs(item->call->request, requested, t);
 }
 

@@ -90,7 +90,7 @@ static int add_changes(struct request *r, const struct metadata *metadata,
         struct partition_change *change = &changes->items[changes->count++];
         *change =
             (struct partition_change){.partition = (uint32_t)p->partition_index,
-                                      .action = p->replicas.count < 0 ? PARTITION_CANCEL : PARTITION_MOVE,
+                                      .action = p->replicas.count < 0 ? PARTITION_CANCEL : PARTITION_REASSIGN,
                                       .target = admin_replica_list(p->replicas.items, p->replicas.count)};
         if (topic != NULL)
             memcpy(change->topic_id, topic->id, TOPIC_ID_SIZE);

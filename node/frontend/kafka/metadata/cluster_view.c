@@ -1,5 +1,6 @@
 /* Derives the leaders, replica lists and controller id that Kafka clients see. */
 #include "node/frontend/kafka/metadata/cluster_view.h"
+#include "node/cluster/metadata/declared_factor.h"
 #include "node/frontend/kafka/connection/kafka_connection.h"
 #include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/util/units.h"
@@ -47,6 +48,28 @@ static void anticipate_first_leader(const struct service *s, const struct partit
             view->in_sync[view->in_sync_count++] = meta->replicas[i];
 }
 
+static void remove_id(int32_t *ids, int32_t *count, int32_t id)
+{
+    int32_t kept = 0;
+    for (int32_t i = 0; i < *count; i++)
+        if (ids[i] != id)
+            ids[kept++] = ids[i];
+    *count = kept;
+}
+
+/* Tools compare the number of replicas with the declared one. The last follower that is in sync is left out,
+ * so that they still see a partition that is under-replicated. */
+static void omit_spare(struct kafka_partition_view *v)
+{
+    int32_t spare = v->replicas[2] != v->leader_id ? v->replicas[2] : v->replicas[1];
+    for (int32_t i = 0; i < v->in_sync_count; i++)
+        if (v->in_sync[i] != v->leader_id)
+            spare = v->in_sync[i];
+    remove_id(v->replicas, &v->replica_count, spare);
+    remove_id(v->in_sync, &v->in_sync_count, spare);
+    remove_id(v->offline, &v->offline_count, spare);
+}
+
 bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *out)
 {
@@ -70,6 +93,8 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
     out->replica_count = copy_ids(out->replicas, meta->replicas, meta->replica_count);
     out->in_sync_count = copy_ids(out->in_sync, view.in_sync, view.in_sync_count);
     out->offline_count = copy_ids(out->offline, view.offline, view.offline_count);
+    if (partition_has_spare(meta) && meta->replica_count == 3)
+        omit_spare(out);
     return true;
 }
 

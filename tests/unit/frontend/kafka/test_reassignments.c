@@ -21,13 +21,26 @@ static void assert_ids(const int32_t *ids, int32_t count, const int32_t *expecte
     assert_memory_equal(ids, expected, (size_t)count * sizeof(*ids));
 }
 
-/* Creates a topic with one partition on nodes 1 and 2. Only the native protocol leaves it at those. */
-static void create_assigned(void)
+/* Creates a topic with one partition on these nodes. Only the native protocol leaves it at two. */
+static void create_assigned(const char *nodes)
 {
     struct client c;
     local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(
-        client_run(&c, NULL, "createTopic", "{'name': 't', 'assignment': [{'replicas': [1, 2]}]}"), 0);
+        client_run(&c, NULL, "createTopic", "{'name': 't', 'assignment': [{'replicas': [%s]}]}", nodes), 0);
+    client_close(&c);
+}
+
+/* `declared` is 0 if it is the real number. */
+static void assert_factors(const char *topic, json_int_t real, json_int_t declared)
+{
+    struct client c;
+    json_t *result;
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(client_run(&c, &result, "getTopic", "{'topic': '%s'}", topic), 0);
+    assert_int_equal(json_integer_value(json_object_get(result, "replicas")), real);
+    assert_int_equal(json_integer_value(json_object_get(result, "declared_replicas")), declared);
+    json_decref(result);
     client_close(&c);
 }
 
@@ -47,11 +60,12 @@ static void test_assignment_of_two_nodes_gets_a_third(void **state)
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&client, KAFKA_API_CREATE_TOPICS, 7, &request, &response);
     assert_int_equal(response.topics.items[0].error_code, 0);
-    assert_int_equal(response.topics.items[0].replication_factor, 3);
+    assert_int_equal(response.topics.items[0].replication_factor, 2);
     SET_ITEMS(lookup.topics, &name, 1);
     kafka_client_call(&client, KAFKA_API_METADATA, 12, &lookup, &found);
-    ASSERT_IDS(found.topics.items[0].partitions.items[0].replica_nodes, 2, 1, 3);
-    ASSERT_IDS(found.topics.items[0].partitions.items[1].replica_nodes, 3, 2, 1);
+    ASSERT_IDS(found.topics.items[0].partitions.items[0].replica_nodes, 2, 1);
+    ASSERT_IDS(found.topics.items[0].partitions.items[1].replica_nodes, 3, 2);
+    assert_factors("pair", 3, 2);
 }
 
 /* Returns the partition's error. */
@@ -105,7 +119,7 @@ static void test_pending_move_is_listed_until_cancelled(void **state)
     struct kafka_list_reassignments_response listed;
 
     (void)state;
-    create_assigned();
+    create_assigned("1, 2");
     local_nodes_stop_node(&cluster, 2, true);
     assert_int_equal(alter(false, IDS(1, 2, 3)), KAFKA_ERR_INVALID_REPLICATION_FACTOR);
     assert_int_equal(alter(true, IDS(1, 2, 4)), KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT);
@@ -122,6 +136,51 @@ static void test_pending_move_is_listed_until_cancelled(void **state)
     assert_int_equal(alter(true, NULL, CANCEL), 0);
     run_until(cluster.env, has_no_move, &listed, TIMEOUT_MS);
     assert_int_equal(alter(true, NULL, CANCEL), KAFKA_ERR_NO_REASSIGNMENT_IN_PROGRESS);
+}
+
+static bool shows_pair(void *follower)
+{
+    const struct kafka_metadata_response *r =
+        kafka_client_call_text(&client, KAFKA_API_METADATA, 12, "topics.name=t");
+    const struct kafka_metadata_response_partition *p = &r->topics.items[0].partitions.items[0];
+    const int32_t id = *(int32_t *)follower;
+    assert_int_equal(p->replica_nodes.count, 2);
+    return p->leader_id == 1 && p->replica_nodes.items[1] == id && p->isr_nodes.count == (id == 2 ? 2 : 1);
+}
+
+static void test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure(void **state)
+{
+    struct kafka_list_reassignments_response listed;
+    (void)state;
+    create_assigned("1, 2, 3");
+    assert_int_equal(alter(true, IDS(1, 2)), 0);
+    assert_int_equal(alter(false, IDS(1, 2)), 0);
+    run_until(cluster.env, has_no_move, &listed, TIMEOUT_MS);
+    assert_factors("t", 3, 2);
+    assert_int_equal(alter(false, IDS(1, 2, 3)), KAFKA_ERR_INVALID_REPLICATION_FACTOR);
+    run_until(cluster.env, shows_pair, &(int32_t){2}, TIMEOUT_MS);
+    local_nodes_stop_node(&cluster, 2, true);
+    run_until(cluster.env, shows_pair, &(int32_t){3}, TIMEOUT_MS);
+    assert_int_equal(alter(true, IDS(1, 2, 3)), 0);
+    assert_factors("t", 3, 0);
+}
+
+static bool shows_two_and_three(void *data)
+{
+    const struct kafka_metadata_response *r =
+        kafka_client_call_text(&client, KAFKA_API_METADATA, 12, "topics.name=t");
+    const struct kafka_metadata_response_partition *p = &r->topics.items[0].partitions.items[0];
+    (void)data;
+    return p->isr_nodes.count == 2 && p->replica_nodes.items[0] == 2 && p->replica_nodes.items[1] == 3;
+}
+
+static void test_spare_gives_up_its_leadership_to_an_assigned_node(void **state)
+{
+    (void)state;
+    create_assigned("1");
+    assert_int_equal(alter(true, IDS(2, 3)), 0);
+    run_until(cluster.env, shows_two_and_three, NULL, TIMEOUT_MS);
+    assert_factors("t", 3, 2);
 }
 
 static int16_t change_throttle(int8_t operation)
@@ -161,12 +220,16 @@ static int teardown(void **state)
     return 0;
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_assignment_of_two_nodes_gets_a_third),
-        cmocka_unit_test(test_pending_move_is_listed_until_cancelled),
-        cmocka_unit_test(test_broker_throttle_can_be_set_and_deleted),
+        TEST(test_assignment_of_two_nodes_gets_a_third),
+        TEST(test_pending_move_is_listed_until_cancelled),
+        TEST(test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure),
+        TEST(test_spare_gives_up_its_leadership_to_an_assigned_node),
+        TEST(test_broker_throttle_can_be_set_and_deleted),
     };
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }
