@@ -4,7 +4,8 @@
 #include "node/service/access/access_admin.h"
 #include <stdlib.h>
 
-#define BAD_TEXT "a name contains a zero byte"
+#define BAD_TEXT     "a name contains a zero byte"
+#define NO_PRINCIPAL "User:" /* A rule with it is invalid. */
 
 /* Converts a nullable string. Returns false if that fails, because NULL in a filter would match every value.
  */
@@ -30,15 +31,26 @@ static enum acl_operation read_operation(int8_t operation)
     return acl_operation_is_in_kafka((enum acl_operation)operation) ? (enum acl_operation)operation : 0;
 }
 
-static bool read_filter(struct request *r, const struct kafka_describe_acls_request *m, struct acl *filter)
+/* Kafka also has resources and operations for delegation tokens and two-phase commit. */
+static bool asks_for_missing_feature(const struct kafka_describe_acls_request *m)
 {
-    *filter = (struct acl){.resource = read_resource(m->resource_type_filter),
-                           .pattern = (enum acl_pattern)m->pattern_type_filter,
-                           .operation = read_operation(m->operation),
-                           .permission = (enum acl_permission)m->permission_type};
-    return read_text(r, m->resource_name_filter, &filter->name) &&
-           read_text(r, m->principal_filter, &filter->principal) &&
-           read_text(r, m->host_filter, &filter->host);
+    enum { LAST_RESOURCE = 7, LAST_OPERATION = 15 };
+    return (m->resource_type_filter > ACL_TRANSACTIONAL_ID && m->resource_type_filter <= LAST_RESOURCE) ||
+           (m->operation > ACL_IDEMPOTENT_WRITE && m->operation <= LAST_OPERATION);
+}
+
+/* A filter for what no rule can have selects nothing, because tools ask for each type in turn. */
+static struct acl read_filter(struct request *r, const struct kafka_describe_acls_request *m)
+{
+    struct acl filter = {.resource = read_resource(m->resource_type_filter),
+                         .pattern = (enum acl_pattern)m->pattern_type_filter,
+                         .operation = read_operation(m->operation),
+                         .permission = (enum acl_permission)m->permission_type};
+    if (!asks_for_missing_feature(m) && read_text(r, m->resource_name_filter, &filter.name) &&
+        read_text(r, m->principal_filter, &filter.principal) && read_text(r, m->host_filter, &filter.host))
+        return filter;
+    return (struct acl){ACL_KAFKA_ANY, filter.pattern, .principal = NO_PRINCIPAL,
+                        .operation = ACL_KAFKA_OPERATION_ANY, .permission = filter.permission};
 }
 
 /* Copies text into the arena. The caller detects a failure by the arena's `ran_out`. */
@@ -112,8 +124,8 @@ static int describe(struct request *r, const struct acl *filter,
 void kafka_describe_acls(struct request *r)
 {
     struct kafka_describe_acls_response response = kafka_describe_acls_response_default;
-    struct acl filter;
-    int rv = read_filter(r, r->message, &filter) ? describe(r, &filter, &response) : ERR_INVALID_ARGUMENT;
+    const struct acl filter = read_filter(r, r->message);
+    int rv = r->arena.ran_out ? ERR_TOO_LARGE : describe(r, &filter, &response);
     response.error_code = admin_error_from(rv);
     response.error_message = kafka_string_of(rv != 0 ? error_text(rv) : NULL);
     kafka_respond(r, &response);
@@ -261,8 +273,7 @@ void kafka_delete_acls(struct request *r)
         return;
     call->context = request_array(r, call->count, sizeof(struct deletion));
     for (size_t i = 0; call->context != NULL && i < call->count; i++)
-        if (!read_filter(r, &m->filters.items[i], &deletion_of(&call->items[i])->filter))
-            admin_reject(&call->items[i], KAFKA_ERR_INVALID_REQUEST, BAD_TEXT);
+        deletion_of(&call->items[i])->filter = read_filter(r, &m->filters.items[i]);
     if (r->arena.ran_out)
         kafka_reject_too_large(r);
     else

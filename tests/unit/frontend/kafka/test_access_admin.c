@@ -138,8 +138,31 @@ static void test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value(voi
     filters[0].resource_name_filter = (struct kafka_string){"orders\0", 7};
     filters[1].operation = 0;
     CALL(c, DELETE_ACLS, &((struct kafka_delete_acls_request){{filters, 2}}), &deleted);
-    assert_int_equal(deleted.filter_results.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
-    assert_int_equal(deleted.filter_results.items[1].matching_acls.count, 0);
+    assert_int_equal(deleted.filter_results.items[0].error_code, 0);
+    assert_int_equal(deleted.filter_results.items[1].error_code, KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(describe_acls(c, any_acl()).resources.count, 2);
+}
+
+static void test_filter_for_a_missing_feature_selects_nothing(void **state)
+{
+    enum { LAST_RESOURCE = 7, LAST_OPERATION = 15 };
+    struct kafka_client *c = client_of(state);
+    struct kafka_describe_acls_request filter = any_acl();
+    struct kafka_delete_acls_response deleted;
+    create_acls(c);
+    for (filter.resource_type_filter = 1; filter.resource_type_filter <= LAST_RESOURCE;
+         filter.resource_type_filter++) {
+        for (filter.operation = 1; filter.operation <= LAST_OPERATION; filter.operation++) {
+            const struct kafka_describe_acls_response found = describe_acls(c, filter);
+            assert_int_equal(found.error_code, 0);
+            if (filter.resource_type_filter <= ACL_TRANSACTIONAL_ID &&
+                filter.operation <= ACL_IDEMPOTENT_WRITE)
+                continue;
+            assert_int_equal(found.resources.count, 0);
+            CALL(c, DELETE_ACLS, &((struct kafka_delete_acls_request){{&filter, 1}}), &deleted);
+            assert_int_equal(deleted.filter_results.items[0].error_code, 0);
+        }
+    }
     assert_int_equal(describe_acls(c, any_acl()).resources.count, 2);
 }
 
@@ -280,6 +303,7 @@ int main(void)
         TEST(test_acls_are_described_by_resource_and_deleted_by_filter),
         TEST(test_acls_of_queues_are_invisible_to_kafka),
         TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value),
+        TEST(test_filter_for_a_missing_feature_selects_nothing),
         TEST(test_change_is_a_policy_violation_above_a_limit),
         cmocka_unit_test_setup_teardown(test_acl_request_fails_with_access_control_off, kafka_node_set_up,
                                         kafka_node_tear_down),
