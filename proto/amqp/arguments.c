@@ -7,7 +7,7 @@
 
 #define DELAYED_TYPE "x-delayed-message"
 
-enum { PRIORITY_MAX = 255, QUORUM_DELIVERY_LIMIT = 20, QUORUM_PRIORITIES = 32 };
+enum { PRIORITY_MAX = 255, QUORUM_DELIVERY_LIMIT = 20, QUORUM_PRIORITIES = 32, HINT_BYTES_MAX = 16 * 1024 };
 
 static bool reject(struct amqp_argument_error *error, const char *name, const char *reason)
 {
@@ -18,6 +18,35 @@ static bool reject(struct amqp_argument_error *error, const char *name, const ch
 static void put_flag(struct bytes *declaration, const char *name, bool flag)
 {
     amqp_put_string_field(declaration, name, flag ? "true" : "false");
+}
+
+/* Appends the arguments that the declaration does not have yet. Only an argument's name has a hyphen there.
+ */
+static bool put_hints(struct bytes *declaration, struct amqp_text arguments,
+                      struct amqp_argument_error *error)
+{
+    const struct amqp_text used = {(const char *)declaration->data, declaration->size};
+    struct bytes hints = {0};
+    struct reader r = amqp_iterate(arguments);
+    struct amqp_text field;
+    struct amqp_value value;
+    char name[AMQP_SHORT_STRING_MAX + 1];
+    while (hints.size <= HINT_BYTES_MAX && amqp_table_next(&r, &field, &value))
+        if (!amqp_text_to_string(field, name) || strchr(name, '-') == NULL ||
+            !amqp_table_find(used, name, &(struct amqp_value){0}))
+            amqp_put_field(&hints, field, value);
+    const bool fits = hints.size <= HINT_BYTES_MAX;
+    if (fits && hints.size > 0)
+        amqp_put_field(declaration, amqp_text_of(AMQP_HINTS_FIELD),
+                       (struct amqp_value){AMQP_TABLE, {(const char *)hints.data, hints.size}});
+    bytes_close(&hints);
+    return fits || reject(error, "arguments", "those without an effect exceed 16 KiB");
+}
+
+struct amqp_text amqp_declaration_hints(struct amqp_text declaration)
+{
+    struct amqp_value hints;
+    return amqp_table_find(declaration, AMQP_HINTS_FIELD, &hints) ? hints.bytes : amqp_text_of("");
 }
 
 /* ---- the known arguments of a queue ---- */
@@ -388,6 +417,8 @@ bool amqp_plan_queue_with_default(struct amqp_queue_plan *plan, const struct amq
         if (given[a].text.data != NULL)
             amqp_put_field(&plan->declaration, amqp_text_of(known[a].name),
                            (struct amqp_value){AMQP_STRING, given[a].text});
+    if (!put_hints(&plan->declaration, declare->arguments, error))
+        return false;
     if (!given[QUEUE_TYPE].is_present && !amqp_text_is(given[QUEUE_TYPE].text, "classic"))
         put_flag(&plan->declaration, AMQP_DEFAULT_TYPE_FLAG, true);
     return true;
@@ -475,7 +506,7 @@ bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_metho
         amqp_put_string_field(&plan->declaration, "hash-header", plan->hash_header);
     if (plan->hash_property[0] != '\0')
         amqp_put_string_field(&plan->declaration, "hash-property", plan->hash_property);
-    return true;
+    return put_hints(&plan->declaration, declare->arguments, error);
 }
 
 bool amqp_declaration_is_delayed(struct amqp_text declaration)
@@ -501,7 +532,7 @@ bool amqp_declaration_has_default_type(struct amqp_text declaration)
 
 static bool is_excused(struct amqp_text received, struct amqp_text current, const struct amqp_difference *d)
 {
-    return amqp_text_is(d->name, AMQP_DEFAULT_TYPE_FLAG) ||
+    return amqp_text_is(d->name, AMQP_DEFAULT_TYPE_FLAG) || amqp_text_is(d->name, AMQP_HINTS_FIELD) ||
            (amqp_text_is(d->name, known[QUEUE_TYPE].name) &&
             ((amqp_declaration_has_default_type(current) && amqp_text_is(d->received, "classic")) ||
              (amqp_declaration_has_default_type(received) && amqp_text_is(d->current, "classic"))));
@@ -510,6 +541,8 @@ static bool is_excused(struct amqp_text received, struct amqp_text current, cons
 bool amqp_declarations_differ(struct amqp_text received, struct amqp_text current, struct amqp_difference *d)
 {
     const struct amqp_text both[] = {received, current};
+    if (amqp_text_equals(received, current))
+        return false;
     for (size_t i = 0; i < 2; i++) {
         struct reader r = amqp_iterate(both[i]);
         struct amqp_value value;

@@ -2,8 +2,8 @@
  * (docs/reference/amqp.md).
  *
  * A declaration is the canonical form of the flags and the known arguments. It is a table of strings in a
- * fixed order, so two declarations are equivalent exactly if their bytes are equal. The metadata log stores
- * it, so the order and the text of its fields must not change. */
+ * fixed order. The metadata log stores it, so the order and the text of its fields must not change. The other
+ * arguments are *hints*: they have no effect and are not compared, but read back as they were declared. */
 #ifndef PROTO_AMQP_ARGUMENTS_H
 #define PROTO_AMQP_ARGUMENTS_H
 
@@ -66,6 +66,11 @@ bool amqp_declaration_is_delayed(struct amqp_text declaration);
  * then also equivalent to one without a type, which counts as classic. */
 #define AMQP_DEFAULT_TYPE_FLAG "default_type"
 bool amqp_declaration_has_default_type(struct amqp_text declaration);
+
+/* If a declaration has hints, this field is their table. */
+#define AMQP_HINTS_FIELD "hints"
+/* Returns that table, which may be empty. */
+struct amqp_text amqp_declaration_hints(struct amqp_text declaration);
 
 struct amqp_difference {
     struct amqp_text name;

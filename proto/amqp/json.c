@@ -1,6 +1,8 @@
 /* AMQP's arguments as JSON; see json.h. */
 #include "proto/amqp/json.h"
 #include "proto/amqp/default_type.h"
+#include "proto/security/base64.h"
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -152,6 +154,46 @@ const char *amqp_binding_argument_text(const json_t *value, char buffer[AMQP_NUM
 
 /* ---- to JSON ---- */
 
+json_t *amqp_bytes_to_base64(struct amqp_text bytes)
+{
+    struct bytes text = {0};
+    base64_encode(bytes.data, bytes.size, (char *)bytes_extend(&text, BASE64_TEXT_SIZE(bytes.size)));
+    json_t *value = json_string((const char *)text.data);
+    bytes_close(&text);
+    return value;
+}
+
+static json_t *text_or_base64(struct amqp_text bytes)
+{
+    json_t *text = json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
+    return text != NULL ? text : amqp_bytes_to_base64(bytes);
+}
+
+json_t *amqp_value_to_json(struct amqp_value value)
+{
+    int64_t integer;
+    double real;
+    if (amqp_value_integer(value, &integer))
+        return json_integer(integer);
+    if (amqp_value_real(value, &real))
+        return isfinite(real) ? json_real(real) : json_null();
+    if (value.type == AMQP_TIMESTAMP)
+        return json_integer((int64_t)load_be64((const unsigned char *)value.bytes.data));
+    if (value.type == AMQP_BOOLEAN || value.type == AMQP_VOID)
+        return value.type == AMQP_VOID ? json_null() : json_boolean(amqp_value_is_true(value));
+    if (value.type != AMQP_TABLE && value.type != AMQP_ARRAY)
+        return text_or_base64(value.bytes);
+    json_t *nested = value.type == AMQP_TABLE ? json_object() : json_array();
+    struct reader r = amqp_iterate(value.bytes);
+    struct amqp_text name;
+    struct amqp_value item;
+    while (value.type == AMQP_TABLE && amqp_table_next(&r, &name, &item))
+        json_object_setn_new(nested, name.data, name.size, amqp_value_to_json(item));
+    while (value.type == AMQP_ARRAY && amqp_array_next(&r, &item))
+        json_array_append_new(nested, amqp_value_to_json(item));
+    return nested;
+}
+
 /* A declaration has only text. The translation of arguments knows which of them need another type. */
 static json_t *argument_to_json(const char *name, struct amqp_text text)
 {
@@ -173,6 +215,8 @@ json_t *amqp_declaration_to_json(struct amqp_text declaration)
     while (amqp_table_next(&r, &field, &value) && amqp_text_to_string(field, name)) {
         if (strcmp(name, "type") == 0)
             json_object_set_new(object, name, json_stringn(value.bytes.data, value.bytes.size));
+        else if (strcmp(name, AMQP_HINTS_FIELD) == 0)
+            json_object_update_new(arguments, amqp_value_to_json(value));
         else if (strchr(name, '-') == NULL) /* Only the names of arguments have a hyphen. */
             json_object_set_new(object, name, json_boolean(amqp_text_is(value.bytes, "true")));
         else

@@ -23,6 +23,11 @@ bool amqp_plan_exchange_json(struct amqp_exchange_plan *plan, const json_t *exch
  * same declaration. That of a queue also has "exclusive". */
 json_t *amqp_declaration_to_json(struct amqp_text declaration);
 
+/* Returns a new JSON value. The value must be valid, which limits its depth. A string that is not UTF-8
+ * becomes Base64. */
+json_t *amqp_value_to_json(struct amqp_value value);
+json_t *amqp_bytes_to_base64(struct amqp_text bytes);
+
 /* Returns the text form in which a binding stores an argument, or NULL for null. The result points into the
  * value or `buffer`. Sets `*is_valid` to false if the value is a fraction, a list or an object. */
 const char *amqp_binding_argument_text(const json_t *value, char buffer[AMQP_NUMBER_TEXT_SIZE],

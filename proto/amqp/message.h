@@ -47,11 +47,23 @@ int amqp_import_message(struct amqp_import *import, const struct amqp_content *c
 
 /* ---- from a record to AMQP ---- */
 
+/* The headers that count a message's earlier deliveries. A zeroed struct adds none. */
+struct amqp_counts {
+    bool has_failures;
+    uint32_t failures;         /* x-delivery-count */
+    uint32_t prior_deliveries; /* x-acquired-count, unless it is 0. */
+};
+
+/* Returns the counts that RabbitMQ adds to a delivery, whose first number is 1. `settings` is NULL if the
+ * queue has been deleted. */
+struct queue_settings;
+struct amqp_counts amqp_counts_of(const struct queue_settings *settings, uint32_t delivery,
+                                  uint32_t failures);
+
 struct amqp_export_options {
     uint16_t channel;
-    uint32_t frame_max;        /* At least AMQP_FRAME_MIN_SIZE. */
-    uint32_t prior_deliveries; /* If not 0, x-acquired-count and x-delivery-count are added. */
-    uint32_t failures;
+    uint32_t frame_max; /* At least AMQP_FRAME_MIN_SIZE. */
+    struct amqp_counts counts;
 };
 
 /* Appends the header frame for any record to `out`. The frame is valid and fits into `frame_max`; the headers

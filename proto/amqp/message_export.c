@@ -6,6 +6,7 @@
 #include "proto/amqp/header_types.h"
 #include "proto/amqp/message.h"
 #include "proto/amqp/x_death.h"
+#include "proto/queue/settings.h"
 #include <stdio.h>
 
 /* Space in the table for AMQP_HEADER_OMITTED. */
@@ -168,8 +169,8 @@ static bool is_replaced(const struct export *e, const struct record_header *h)
     return (e->last_death != NULL && amqp_text_is(name, AMQP_X_DEATH)) ||
            (e->is_from_stream && amqp_text_is(name, "x-stream-offset")) ||
            (e->first_death != NULL && has_prefix(h, "x-last-death-")) ||
-           (e->options->prior_deliveries > 0 &&
-            (amqp_text_is(name, "x-acquired-count") || amqp_text_is(name, "x-delivery-count")));
+           (e->options->counts.prior_deliveries > 0 && amqp_text_is(name, "x-acquired-count")) ||
+           (e->options->counts.has_failures && amqp_text_is(name, "x-delivery-count"));
 }
 
 static void put_application_header(struct export *e, const struct record_header *h, int letter)
@@ -247,10 +248,23 @@ static void put_table(struct export *e)
     }
     if (record->key != NULL)
         put_string(e, HEADER_KEY, (struct amqp_text){(const char *)record->key, record->key_size});
-    if (e->options->prior_deliveries > 0) {
-        put_count(e, "x-acquired-count", e->options->prior_deliveries);
-        put_count(e, "x-delivery-count", e->options->failures);
-    }
+    if (e->options->counts.prior_deliveries > 0)
+        put_count(e, "x-acquired-count", e->options->counts.prior_deliveries);
+    if (e->options->counts.has_failures)
+        put_count(e, "x-delivery-count", e->options->counts.failures);
+}
+
+/* A classic queue redelivers a message unchanged, and some clients accept no header that is not text. A limit
+ * on deliveries makes it more than a classic queue. x-acquired-count came with RabbitMQ 4.3's rule for
+ * basic.nack. */
+struct amqp_counts amqp_counts_of(const struct queue_settings *settings, uint32_t delivery, uint32_t failures)
+{
+    if (delivery <= 1 || settings == NULL)
+        return (struct amqp_counts){0};
+    const bool releases = settings->amqp_nack == AMQP_NACK_RELEASED;
+    return (struct amqp_counts){settings->amqp_type != AMQP_TYPE_CLASSIC ||
+                                    settings->max_attempts != QUEUE_NO_LIMIT || releases,
+                                failures, releases ? delivery - 1 : 0};
 }
 
 /* Writes the table into the space that the properties leave. The space for AMQP_HEADER_OMITTED is set aside

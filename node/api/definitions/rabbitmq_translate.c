@@ -285,11 +285,12 @@ static void declare(struct translator *t, const char *section, const json_t *ite
                                         "x-initial-cluster-size",
                                         "x-ha-policy",
                                         NULL};
-    json_t *declared = amqp_declaration_to_json((struct amqp_text){(const char *)table->data, table->size});
+    const struct amqp_text declaration = {(const char *)table->data, table->size};
+    json_t *declared = amqp_declaration_to_json(declaration);
     const char *name;
     json_t *value;
     json_object_foreach (json_object_get(item, "arguments"), name, value)
-        if (json_object_get(json_object_get(declared, "arguments"), name) == NULL)
+        if (amqp_table_find(amqp_declaration_hints(declaration), name, &(struct amqp_value){0}))
             add_finding(t, DIFFERS, is_one_of(name, hints) ? NULL : name,
                         json_sprintf("the argument %s has no effect", name));
     json_object_del(declared, "exclusive");

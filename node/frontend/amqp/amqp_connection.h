@@ -141,7 +141,6 @@ void amqp_send_content(struct amqp_connection *c, uint16_t channel, const struct
 /* Sends a method and a record as its content. `owner` holds the record's value, or is NULL.
  * `prior_deliveries` and `failures` are as in struct amqp_export_options. */
 void amqp_send_record(struct amqp_connection *c, uint16_t channel, const struct amqp_method *m,
-                      const struct record *record, struct buf *owner, uint32_t prior_deliveries,
-                      uint32_t failures);
+                      const struct record *record, struct buf *owner, struct amqp_counts counts);
 
 #endif

@@ -53,7 +53,7 @@ static void on_delivery(void *data, const struct delivery *d)
                             .delivery_tag = amqp_source_record(source, d->ref, !source->no_ack),
                             .redelivered = d->ref.delivery > 1};
     amqp_export_route(&d->record, source->queue, &m.exchange, &m.routing_key);
-    amqp_send_record(ch->connection, ch->number, &m, &d->record, d->owner, d->ref.delivery - 1, d->failures);
+    amqp_send_record(ch->connection, ch->number, &m, &d->record, d->owner, amqp_source_counts(source, d));
 }
 
 static void on_ended(void *data, int status, const char *message)

@@ -1,5 +1,6 @@
 /* Direct reply-to: a consumer of the pseudo-queue AMQP_REPLY_QUEUE gets a reply address
- * (service/queue_router/reply.h), which replaces that name in the property reply-to of the channel's messages. */
+ * (service/queue_router/reply.h), which replaces that name in the property reply-to of the channel's
+ * messages. */
 #include "node/frontend/amqp/source.h"
 #include "node/service/queue_router/reply.h"
 #include "proto/util/memory.h"
@@ -23,7 +24,7 @@ static void on_reply(void *data, const struct record *reply)
                             .delivery_tag = ++ch->last_delivery_tag};
     c->frontend->deliveries++;
     amqp_export_route(reply, amqp_reply_consumer_address(ch->reply_consumer), &m.exchange, &m.routing_key);
-    amqp_send_record(c, ch->number, &m, reply, NULL, 0, 0);
+    amqp_send_record(c, ch->number, &m, reply, NULL, (struct amqp_counts){0});
 }
 
 void amqp_reply_consumer_open(struct amqp_call *call, const struct amqp_consumer_tag *tag)

@@ -51,8 +51,8 @@ static void on_delivery(void *data, const struct delivery *d)
     const struct amqp_channel *ch = source->channel;
     struct getting *g = ch->call->state;
     struct amqp_text exchange, routing_key;
-    const struct amqp_export_options options = {ch->number, ch->connection->frame_max, d->ref.delivery - 1,
-                                                d->failures};
+    const struct amqp_export_options options = {ch->number, ch->connection->frame_max,
+                                                amqp_source_counts(source, d)};
     g->has_message = true;
     g->ref = d->ref;
     amqp_export_route(&d->record, source->queue, &exchange, &routing_key);

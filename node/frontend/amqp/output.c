@@ -92,11 +92,10 @@ void amqp_send_content(struct amqp_connection *c, uint16_t channel, const struct
 }
 
 void amqp_send_record(struct amqp_connection *c, uint16_t channel, const struct amqp_method *m,
-                      const struct record *record, struct buf *owner, uint32_t prior_deliveries,
-                      uint32_t failures)
+                      const struct record *record, struct buf *owner, struct amqp_counts counts)
 {
     struct amqp_frontend *f = c->frontend;
-    const struct amqp_export_options options = {channel, c->frame_max, prior_deliveries, failures};
+    const struct amqp_export_options options = {channel, c->frame_max, counts};
     bytes_clear(&f->header);
     amqp_export_header(&f->header, record, &options, &f->table);
     amqp_send_content(c, channel, m, &f->header,

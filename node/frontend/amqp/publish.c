@@ -136,7 +136,7 @@ void amqp_publish_send_return(struct amqp_channel *ch, const struct publication 
                                   .text = amqp_text_of(amqp_reply_name(AMQP_NO_ROUTE)),
                                   .exchange = amqp_text_of(returned->exchange),
                                   .routing_key = amqp_text_of(returned->routing_key)};
-    amqp_send_record(ch->connection, ch->number, &m, &returned->record, NULL, 0, 0);
+    amqp_send_record(ch->connection, ch->number, &m, &returned->record, NULL, (struct amqp_counts){0});
 }
 
 /* Reports a message that was valid, but that may not have reached all its queues. */

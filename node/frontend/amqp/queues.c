@@ -98,8 +98,11 @@ static uint64_t find_consumed(struct amqp_call *call, struct declaration declara
                 strcmp(source->queue, call->queue) != 0)
                 continue;
             const struct queue_meta *q = view_queue(amqp_call_session(call), source->queue_id);
-            return q != NULL && q->declaration.size == declaration.size &&
-                           memcmp(q->declaration.data, declaration.data, declaration.size) == 0
+            return q != NULL &&
+                           !amqp_declarations_differ(
+                               (struct amqp_text){(const char *)declaration.data, declaration.size},
+                               (struct amqp_text){(const char *)q->declaration.data, q->declaration.size},
+                               &(struct amqp_difference){0})
                        ? q->id
                        : 0;
         }

@@ -1,6 +1,7 @@
 /* The life cycle of a channel's sources, and the accounting of their deliveries; see source.h. */
 #include "node/frontend/amqp/source.h"
 #include "node/env/limit_usage.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -236,4 +237,11 @@ void amqp_sources_close(struct amqp_channel *ch)
     ch->pool = NULL;
     count_settled(ch->connection, ch->unacked.count);
     amqp_unacked_close(&ch->unacked);
+}
+
+struct amqp_counts amqp_source_counts(const struct amqp_source *source, const struct delivery *d)
+{
+    const struct queue_meta *q =
+        d->ref.delivery > 1 ? view_queue(&source->channel->connection->base.session, source->queue_id) : NULL;
+    return amqp_counts_of(q != NULL ? &q->settings : NULL, d->ref.delivery, d->failures);
 }

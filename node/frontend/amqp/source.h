@@ -55,6 +55,8 @@ static inline uint32_t amqp_count(uint64_t count)
 
 /* ---- source.c ---- */
 
+struct amqp_counts amqp_source_counts(const struct amqp_source *source, const struct delivery *d);
+
 /* Returns true if the queue has amqp-nack=released. */
 bool amqp_source_releases_on_nack(const struct amqp_source *source);
 

@@ -12,7 +12,7 @@ static const struct api_operation *const tables[] = {
     management_cluster_routes, management_health_routes,     management_vhost_routes,
     management_queue_routes,   management_exchange_routes,   management_binding_routes,
     management_message_routes, management_connection_routes, management_policy_routes,
-    management_user_routes,    management_definition_routes,
+    management_user_routes,    management_definition_routes, management_missing_feature_routes,
 };
 
 static const struct api_operation *route_at(size_t index)

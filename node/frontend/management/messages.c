@@ -3,10 +3,11 @@
 #include "node/api/values.h"
 #include "node/frontend/management/resources.h"
 #include "node/service/queues/consume/leases.h"
+#include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/publish/publisher.h"
+#include "proto/amqp/json.h"
 #include "proto/amqp/message.h"
 #include "proto/security/base64.h"
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -132,58 +133,12 @@ static void publish(struct api_call *call)
 
 /* ---- describing a message ---- */
 
-static json_t *base64_of(struct amqp_text bytes)
-{
-    struct bytes text = {0};
-    base64_encode(bytes.data, bytes.size, (char *)bytes_extend(&text, BASE64_TEXT_SIZE(bytes.size)));
-    json_t *value = json_string((const char *)text.data);
-    bytes_close(&text);
-    return value;
-}
-
-/* Returns NULL unless the bytes are UTF-8. */
-static json_t *string_of(struct amqp_text bytes)
-{
-    return json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
-}
-
-static json_t *text_or_base64(struct amqp_text bytes)
-{
-    json_t *text = string_of(bytes);
-    return text != NULL ? text : base64_of(bytes);
-}
-
-/* The content header has been validated, which limits the depth. */
-static json_t *describe_value(struct amqp_value value)
-{
-    int64_t integer;
-    double real;
-    if (amqp_value_integer(value, &integer))
-        return json_integer(integer);
-    if (amqp_value_real(value, &real))
-        return isfinite(real) ? json_real(real) : json_null();
-    if (value.type == AMQP_TIMESTAMP)
-        return json_integer((int64_t)load_be64((const unsigned char *)value.bytes.data));
-    if (value.type == AMQP_BOOLEAN || value.type == AMQP_VOID)
-        return value.type == AMQP_VOID ? json_null() : json_boolean(amqp_value_is_true(value));
-    if (value.type != AMQP_TABLE && value.type != AMQP_ARRAY)
-        return text_or_base64(value.bytes);
-    json_t *nested = value.type == AMQP_TABLE ? json_object() : json_array();
-    struct reader r = amqp_iterate(value.bytes);
-    struct amqp_text name;
-    struct amqp_value item;
-    while (value.type == AMQP_TABLE && amqp_table_next(&r, &name, &item))
-        json_object_setn_new(nested, name.data, name.size, describe_value(item));
-    while (value.type == AMQP_ARRAY && amqp_array_next(&r, &item))
-        json_array_append_new(nested, describe_value(item));
-    return nested;
-}
-
 /* Adds the size of the properties to `*size_bytes`. */
-static json_t *describe_properties(const struct delivery *d, size_t *size_bytes)
+static json_t *describe_properties(const struct queue_meta *q, const struct delivery *d, size_t *size_bytes)
 {
     const struct amqp_export_options options = {
-        .frame_max = GET_HEADER_BYTES, .prior_deliveries = d->ref.delivery - 1, .failures = d->failures};
+        .frame_max = GET_HEADER_BYTES,
+        .counts = amqp_counts_of(q != NULL ? &q->settings : NULL, d->ref.delivery, d->failures)};
     struct bytes frame = {0}, scratch = {0};
     struct amqp_content content = {0};
     json_t *properties = json_object();
@@ -195,14 +150,15 @@ static json_t *describe_properties(const struct delivery *d, size_t *size_bytes)
         if (content.properties[p].data != NULL)
             json_object_set_new(
                 properties, property_names[p],
-                describe_value((struct amqp_value){amqp_property_type(p), content.properties[p]}));
+                amqp_value_to_json((struct amqp_value){amqp_property_type(p), content.properties[p]}));
     *size_bytes += frame.size;
     bytes_close(&frame);
     bytes_close(&scratch);
     return properties;
 }
 
-static json_t *describe_message(const struct api_call *call, const struct delivery *d, size_t *size_bytes)
+static json_t *describe_message(const struct api_call *call, const struct queue_meta *q,
+                                const struct delivery *d, size_t *size_bytes)
 {
     struct amqp_text exchange, routing_key, body = {(const char *)d->record.value, d->record.value_size};
     int64_t limit = api_integer(call, "truncate", INT64_MAX);
@@ -210,12 +166,15 @@ static json_t *describe_message(const struct api_call *call, const struct delive
         body.size = (size_t)limit;
     *size_bytes += body.size;
     amqp_export_route(&d->record, api_string(call, "queue", ""), &exchange, &routing_key);
-    json_t *text = strcmp(api_string(call, "encoding", ""), "auto") == 0 ? string_of(body) : NULL;
-    return json_pack("{sI sb so so so so ss}", "payload_bytes", (json_int_t)d->record.value_size,
-                     "redelivered", d->ref.delivery > 1, "exchange", text_or_base64(exchange), "routing_key",
-                     text_or_base64(routing_key), "properties", describe_properties(d, size_bytes), "payload",
-                     text != NULL ? text : base64_of(body), "payload_encoding",
-                     text != NULL ? "string" : "base64");
+    json_t *text = strcmp(api_string(call, "encoding", ""), "auto") == 0
+                       ? json_stringn(body.size > 0 ? body.data : "", body.size)
+                       : NULL;
+    return json_pack(
+        "{sI sb so so so so ss}", "payload_bytes", (json_int_t)d->record.value_size, "redelivered",
+        d->ref.delivery > 1, "exchange", amqp_value_to_json((struct amqp_value){AMQP_STRING, exchange}),
+        "routing_key", amqp_value_to_json((struct amqp_value){AMQP_STRING, routing_key}), "properties",
+        describe_properties(q, d, size_bytes), "payload", text != NULL ? text : amqp_bytes_to_base64(body),
+        "payload_encoding", text != NULL ? "string" : "base64");
 }
 
 /* ---- getting. All messages stay leased until the last has arrived, so that none appears twice. ---- */
@@ -263,7 +222,7 @@ static bool on_deliver(void *data, const struct delivery *d)
     struct getting *g = call->state;
     if (g->size_bytes >= GET_BYTES)
         return false;
-    json_t *message = describe_message(call, d, &g->size_bytes);
+    json_t *message = describe_message(call, view_queue(call->session, g->req.queue_id), d, &g->size_bytes);
     uint64_t later = g->req.remaining + g->req.count - ++g->received;
     json_object_set_new(message, "message_count", json_integer((json_int_t)later));
     g->refs[json_array_size(g->messages)] = d->ref;

@@ -15,7 +15,8 @@ extern const struct api_operation management_cluster_routes[], management_health
     management_vhost_routes[], management_queue_routes[], management_exchange_routes[],
     management_binding_routes[], management_message_routes[], management_connection_routes[],
     management_policy_routes[];
-extern const struct api_operation management_user_routes[], management_definition_routes[];
+extern const struct api_operation management_user_routes[], management_definition_routes[],
+    management_missing_feature_routes[];
 
 /* A row. Its id, which the log shows for a slow operation, is its method and path. */
 #define ROUTE(verb, pattern, ...)                                                                            \

@@ -351,7 +351,5 @@ void op_on_changed(struct cluster_op *change)
 bool declarations_equal(struct declaration a, struct declaration b)
 {
     const struct amqp_text left = {(const char *)a.data, a.size}, right = {(const char *)b.data, b.size};
-    if (amqp_declaration_has_default_type(left) || amqp_declaration_has_default_type(right))
-        return !amqp_declarations_differ(left, right, &(struct amqp_difference){0});
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+    return !amqp_declarations_differ(left, right, &(struct amqp_difference){0});
 }

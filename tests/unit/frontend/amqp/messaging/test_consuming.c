@@ -11,11 +11,30 @@ static void test_requeued_messages_return_to_their_places_without_limit(void **s
         amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = b, .requeue = true));
         amqp_client_send(c, METHOD(BASIC_NACK, .delivery_tag = a, .requeue = true));
     }
-    amqp_client_get(c, "q", "a");
-    assert_int_equal(number(headers(), "x-acquired-count"), 25);
-    assert_int_equal(number(headers(), "x-delivery-count"), 25);
-    amqp_client_get(c, "q", "b");
-    assert_int_equal(number(headers(), "x-delivery-count"), 25);
+}
+
+static void test_redelivery_has_only_the_counts_of_its_type_of_queue(void **state)
+{
+    static const struct {
+        const char *queue, *arguments;
+        bool has_failures, has_deliveries;
+    } rows[] = {{"classic", "", false, false},
+                {"quorum", "x-queue-type=quorum", true, false},
+                {"limited", "x-delivery-limit=5", true, false},
+                {"retrying", "x-queue-type=quorum x-delayed-retry-type=disabled", true, true}};
+    struct amqp_value value;
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        amqp_client_declare(c, rows[i].queue, rows[i].arguments);
+        amqp_client_publish(c, "", rows[i].queue, "m");
+        amqp_client_send(
+            c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_get(c, rows[i].queue, "m"), .requeue = true));
+        amqp_client_get(c, rows[i].queue, "m");
+        assert_int_equal(amqp_table_find(headers(), "x-delivery-count", &value), rows[i].has_failures);
+        assert_int_equal(amqp_table_find(headers(), "x-acquired-count", &value), rows[i].has_deliveries);
+        if (rows[i].has_failures)
+            assert_int_equal(number(headers(), "x-delivery-count"), 1);
+    }
 }
 
 static void test_cancel_keeps_messages_and_channel_close_returns_them(void **state)
@@ -206,6 +225,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_requeued_messages_return_to_their_places_without_limit),
+        TEST(test_redelivery_has_only_the_counts_of_its_type_of_queue),
         TEST(test_cancel_keeps_messages_and_channel_close_returns_them),
         TEST(test_prefetch_applies_per_consumer_or_per_channel),
         TEST(test_prefetch_of_celery_applies_to_running_consumers),
