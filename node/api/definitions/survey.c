@@ -8,7 +8,6 @@
 #include "node/api/operations/queues.h"
 #include "node/api/permissions/permissions.h"
 #include "node/api/values.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/config/config.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/authority.h"

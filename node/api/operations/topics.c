@@ -6,7 +6,6 @@
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/routes.h"
 #include "node/api/values.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/config/config.h"
 #include "node/service/topic_figures.h"
 #include "node/service/visible_owner.h"

@@ -1,6 +1,5 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
 #include "node/cluster/controller/plan_internal.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/cluster/metadata/shares/state_memory.h"
 #include "node/cluster/operations/pending.h"
 #include "node/env/core_count.h"

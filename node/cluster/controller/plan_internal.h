@@ -21,7 +21,7 @@ struct new_partitions {
 /* Works like candidates_list for a client's request. In a new cluster, that request may precede the creation
  * of __consumer_offsets, so this reserves capacity for that topic. */
 struct candidates plan_list_candidates(const struct cluster *c);
-/* Records that two replicas were declared for the placed partitions (metadata/declared_factor.h). */
+/* Records that two replicas were declared for the placed partitions (partition_has_spare). */
 void plan_mark_spares(struct plan *plan, uint32_t count);
 /* Places `count` partitions and fills in their records. Returns 0 or an error from placement_assign. */
 int plan_place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,

@@ -4,7 +4,6 @@
 #include "node/base/id_map.h"
 #include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/candidates.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"

@@ -71,7 +71,7 @@ struct partition_meta {
     uint32_t index;
     bool is_pinned; /* The operator chose the nodes, so the balancer only replaces leaving and lost ones. */
     /* If not 0, the operator gave this partition alone that many replicas. It then grows back to this number
-     * instead of the topic's `wanted_replicas`. */
+     * instead of the topic's `wanted_replicas`. The value 2 beside a target of three marks a spare. */
     uint8_t own_factor;
     uint64_t raft_group_id;
     /* The ids of all nodes that run a replica: the target, followed during a move by the other members. The
@@ -92,6 +92,9 @@ struct partition_meta {
 
 /* Returns true if `replicas` lists the node. */
 bool partition_has_replica(const struct partition_meta *p, uint32_t node_id);
+/* Returns true if two replicas were declared, and the target has a *spare* third one (decision 140). */
+bool partition_has_spare(const struct partition_meta *p);
+unsigned partition_declared_factor(const struct partition_meta *p);
 /* These three work with and without a move. The size of the target is the replication factor. */
 struct node_set partition_target(const struct partition_meta *p);
 struct node_set partition_voters(const struct partition_meta *p);

@@ -19,6 +19,16 @@ struct node_set partition_target(const struct partition_meta *p)
     return target;
 }
 
+bool partition_has_spare(const struct partition_meta *p)
+{
+    return p->own_factor == 2 && partition_target(p).count == 3;
+}
+
+unsigned partition_declared_factor(const struct partition_meta *p)
+{
+    return partition_target(p).count - partition_has_spare(p);
+}
+
 struct node_set partition_voters(const struct partition_meta *p)
 {
     return p->move != NULL ? p->move->voters : partition_target(p);

@@ -1,6 +1,5 @@
 /* Matches the client's rack against those of a partition's replicas. */
 #include "node/service/data/read_replica.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/partition/partition.h"
 #include "node/service/addresses.h"
 #include "node/service/metadata_view.h"

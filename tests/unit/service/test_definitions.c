@@ -13,6 +13,8 @@
 #define WITH(...)                                                                                            \
     .settings = (const struct queue_setting[]){__VA_ARGS__},                                                 \
     .setting_count = sizeof((const struct queue_setting[]){__VA_ARGS__}) / sizeof(struct queue_setting)
+#define A "\1xS\0\0\0\1a" /* Tables with one string. */
+#define B "\1xS\0\0\0\1b"
 #define DECLARATION(text)                                                                                    \
     {                                                                                                        \
         (const unsigned char *)text, sizeof(text) - 1                                                        \
@@ -91,12 +93,12 @@ static void test_declaring_again_compares_and_writes_nothing(void **state)
 {
     (void)state;
     assert_int_equal(
-        RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "1s"}), .declaration = DECLARATION("a"))), 0);
+        RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "1s"}), .declaration = DECLARATION(A))), 0);
     assert_true(call.req.created);
     uint64_t version = metadata_queues_version(metadata()), id = call.req.queue_id;
-    assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .declaration = DECLARATION("a"))), 0);
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .declaration = DECLARATION(A))), 0);
     assert_true(!call.req.created && call.req.queue_id == id);
-    assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .declaration = DECLARATION("b"))),
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .declaration = DECLARATION(B))),
                      ERR_DEFINITION_DIFFERS);
     assert_int_equal(
         RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "1000ms"}, {"rate", "1"}), .compared_count = 1)),
@@ -113,8 +115,8 @@ static void test_declaring_again_compares_and_writes_nothing(void **state)
 
 static void test_racing_declarations_succeed_if_they_are_equivalent(void **state)
 {
-    const struct queue_declaration *same = QUEUE("q", .declaration = DECLARATION("a"));
-    const struct queue_declaration *other = QUEUE("q", .declaration = DECLARATION("b"));
+    const struct queue_declaration *same = QUEUE("q", .declaration = DECLARATION(A));
+    const struct queue_declaration *other = QUEUE("q", .declaration = DECLARATION(B));
     struct call first = {0}, second = {0};
     (void)state;
     queue_declare(&admin, &first.req, same, on_done);

@@ -1,6 +1,5 @@
 /* Derives the leaders, replica lists and controller id that Kafka clients see. */
 #include "node/frontend/kafka/metadata/cluster_view.h"
-#include "node/cluster/metadata/declared_factor.h"
 #include "node/frontend/kafka/connection/kafka_connection.h"
 #include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/util/units.h"
