@@ -474,6 +474,8 @@ def test(m):
     require({"topic": 7, "partition": 11, "group": 4, "ACL": 4, "schema version": 3}.items() <= report["moves"].items(), report)
     require({row["name"] for row in report["actions"] if row["kind"] == "user"} == {"alice", "bob"}, report)
     expect({risk["id"] for risk in report["risks"]}, {"topic:orders:retention.bytes", "cluster::retention.ms"})
+    for kind in "brokers", "broker-loggers", "client-metrics", "groups":
+        require(any("--entity-type %s`" % kind in row["text"] for row in report["unsupported"]), report)
     m.accept("topic:orders:retention.bytes")
     m.accepted.remove("--accept=cluster::retention.ms")
     m.target.flotilla("api", "alterDefaults", 'settings={"log.retention.ms": "-1"}')

@@ -2,6 +2,7 @@
 #include "client/cli/migrate/kafka/state.h"
 
 #include "client/cli/util/interrupt.h"
+#include "proto/kafka/config_resources.h"
 #include "proto/util/units.h"
 #include <string.h>
 #include <sys/param.h>
@@ -23,6 +24,33 @@ static int finish(struct kafka_migration *k, bool ok)
 
 /* ---- check ---- */
 
+/* Returns what replaces the settings of this type, or NULL if they are copied. The compiler demands a case
+ * for each type. */
+static const char *substitute_for(enum config_resource type)
+{
+    switch (type) {
+    case CONFIG_RESOURCE_TOPIC:
+        return NULL;
+    case CONFIG_RESOURCE_BROKER:
+        return "only their defaults for topics are compared";
+    case CONFIG_RESOURCE_BROKER_LOGGER:
+        return "each node has one log-level";
+    case CONFIG_RESOURCE_CLIENT_METRICS:
+        return "Flotilla does not collect the metrics of clients";
+    case CONFIG_RESOURCE_GROUP:
+        return "set those of share groups on Flotilla with the same tool, before the groups start";
+    }
+    return NULL;
+}
+
+static void report_settings(struct kafka_migration *k, enum config_resource type, const char *entity)
+{
+    if (substitute_for(type) != NULL)
+        kafka_note(k, MIGRATE_UNSUPPORTED, "cluster", "",
+                   "the settings that `kafka-configs --describe --entity-type %s` shows are not copied; %s",
+                   entity, substitute_for(type));
+}
+
 static void report_brokers(struct kafka_migration *k)
 {
     kafka_note(k, MIGRATE_DIFFERS, "cluster", "",
@@ -30,7 +58,10 @@ static void report_brokers(struct kafka_migration *k)
     kafka_note(k, MIGRATE_DIFFERS, "cluster", "",
                "aborted records and transaction markers become gaps, also for read_uncommitted");
     kafka_note(k, MIGRATE_UNSUPPORTED, "cluster", "",
-               "quotas, delegation tokens and the state of producers are not copied");
+               "quotas, SCRAM credentials, delegation tokens and the state of producers are not copied");
+#define X(name, number, entity) report_settings(k, CONFIG_RESOURCE_##name, entity);
+    CONFIG_RESOURCES(X)
+#undef X
 }
 
 static bool count_all(struct kafka_migration *k)

@@ -3,9 +3,9 @@
 #define FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
 
 #include "node/service/metadata_view.h"
+#include "proto/kafka/config_resources.h"
 
 /* The values of these enums are defined by Kafka's wire protocol. */
-enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4, CONFIG_RESOURCE_GROUP = 32 };
 enum config_source {
     CONFIG_SOURCE_TOPIC = 1,
     CONFIG_SOURCE_DYNAMIC_BROKER = 2,

@@ -48,9 +48,9 @@ static bool wants(const struct request *r, enum config_resource type)
 
 static bool has_unknown_type(const struct kafka_list_config_resources_request *m)
 {
-    enum { BROKER_LOGGER = 8, CLIENT_METRICS = 16 }; /* Valid types, of which there are no resources. */
-    static const int8_t known[] = {CONFIG_RESOURCE_TOPIC, CONFIG_RESOURCE_BROKER, CONFIG_RESOURCE_GROUP,
-                                   BROKER_LOGGER, CLIENT_METRICS};
+#define X(name, number, entity) number,
+    static const int8_t known[] = {CONFIG_RESOURCES(X)};
+#undef X
     for (int32_t i = 0; i < m->resource_types.count; i++)
         if (memchr(known, m->resource_types.items[i], sizeof(known)) == NULL)
             return true;
