@@ -442,7 +442,10 @@ static int apply_all(const struct cli_command *self, struct cli_placed *placed, 
         return cli_end(self, placed->session, rc);
     }
     rc = cli_placed_set_factor(placed, a->replicas);
-    if (rc == 0 && a->replicas == 2) {
+    const json_t *first = json_array_get(cli_member(placed->placement, "items"), 0);
+    const size_t target =
+        json_array_size(cli_member(first, "replicas")) - json_array_size(cli_member(first, "removing"));
+    if (rc == 0 && a->replicas == 2 && target <= 2) {
         warn_about_two_replicas(placed->session->rest[0]);
     }
 

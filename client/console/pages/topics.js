@@ -46,7 +46,7 @@ export const Topics = component(() => {
     <td class="name"><a href=${link('topics', row.name)}>${row.name}</a> ${row.internal && html`<span class="badge">internal</span>`}</td>
     <td>${stateBadge(row)} ${isMigrating(row) && html`<span class="badge info">migrating</span>`} ${row.moving > 0 && html`<span class="badge info">${fmt.count(row.moving)} moving</span>`}</td>
     <td class="number">${fmt.count(row.partitions)}</td>
-    <td class="number">${row.replicas}</td>
+    <td class="number">${row.replicas}${row.declared_replicas ? ` (${row.declared_replicas} declared)` : ''}</td>
     <td class="number">${fmt.count(row.records)}</td>
     <td class="number">${fmt.bytes(row.size_bytes)} ${row.remote_bytes > 0 && html`<span class="muted">(${fmt.bytes(row.remote_bytes)} remote)</span>`}</td>
     <td class="number">${fmt.rate(topics.itemRate(row.name, 'end_offsets'))}</td>`;
@@ -158,8 +158,8 @@ export const Topic = component(({ name }) => {
     return RecordBrowser({ url, isStream: isStream(settings) });
   }
 
-  const summary = ({ partitions, replicas, owner, managed_by }) =>
-    `${fmt.plural(partitions, 'partition')}, ${fmt.plural(replicas, 'replica')}${owner ? `, owned by ${owner}` : ''}${managed_by ? `, managed by ${managed_by}` : ''}`;
+  const summary = ({ partitions, replicas, declared_replicas: declared, owner, managed_by }) =>
+    `${fmt.plural(partitions, 'partition')}, ${fmt.plural(replicas, 'replica')}${declared ? ` (${declared} declared)` : ''}${owner ? `, owned by ${owner}` : ''}${managed_by ? `, managed by ${managed_by}` : ''}`;
   return () => html`
     ${pageHeader({ parent: 'Topics', title: name, summary: topic.data && summary(topic.data) }, topic.data && !topic.data.internal && html`
       <button onclick=${resize}>Resize</button>

@@ -9,7 +9,7 @@
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/definitions/notifications.h"
-#include "proto/amqp/default_type.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "proto/queue/dependencies.h"
 #include "proto/security/imported_password.h"
 #include "proto/util/memory.h"
@@ -329,6 +329,10 @@ static void check_vhost(struct mistakes *m, const struct definition *d)
     if (type != NULL && amqp_queue_type_find(type) == NULL)
         mistake(m, definition_line(d, "default-queue-type"),
                 "default-queue-type must be " AMQP_QUEUE_TYPE_NAMES);
+    for (size_t i = 0; i < d->property_count; i++)
+        if (strlen(d->properties[i].value) > VHOST_TEXT_MAX)
+            mistake(m, definition_line(d, d->properties[i].name), "%s must have at most %d bytes",
+                    d->properties[i].name, VHOST_TEXT_MAX);
 }
 
 static void check_one(struct mistakes *m, struct definitions *set, struct definition *d)

@@ -313,8 +313,9 @@ static void change_policy(struct apply_task *task, const struct definition *d)
 static void store_vhost(struct apply_task *task, const struct definition *d)
 {
     apply_task_call(task, "putVhost",
-                    json_pack("{ss ss*}", "vhost", d->name, "default_queue_type",
-                              definition_get(d, "default-queue-type")),
+                    json_pack("{ss ss* ss* ss*}", "vhost", d->name, "default_queue_type",
+                              definition_get(d, "default-queue-type"), "description",
+                              definition_get(d, "description"), "tags", definition_get(d, "tags")),
                     on_step_done);
 }
 

@@ -267,10 +267,12 @@ static void read_section(struct file_reader *r, const struct document_entry *sec
     }
 }
 
+#define VHOST_SETTINGS "default-queue-type", "description", "tags"
+
 static void read_vhost(struct file_reader *r, const struct document_entry *vhost)
 {
     static const char *const keys[] = {"exchanges", "queues", "policies", "operator-policies",
-                                       "default-queue-type"};
+                                       VHOST_SETTINGS};
     struct document_entry fields[COUNT_OF(keys)] = {{0}};
     if (strcmp(vhost->key, DEFAULT_VHOST) == 0) {
         mistake(r->file.mistakes, vhost->line,
@@ -279,8 +281,9 @@ static void read_vhost(struct file_reader *r, const struct document_entry *vhost
     }
     struct definition *d = definitions_add(r->set, KIND_VHOST, vhost->key, vhost->key, vhost->line);
     document_read_fields(&r->file, vhost->value, vhost->key, keys, COUNT_OF(keys), fields);
-    if (fields[4].key != NULL)
-        read_property(r, d, &fields[4]);
+    for (size_t i = 4; i < COUNT_OF(keys); i++)
+        if (fields[i].key != NULL)
+            read_property(r, d, &fields[i]);
     read_section(r, &fields[0], KIND_EXCHANGE, vhost->key);
     read_section(r, &fields[1], KIND_QUEUE, vhost->key);
     read_section(r, &fields[2], KIND_POLICY, vhost->key);
@@ -451,19 +454,13 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
         OPERATOR_POLICIES,
         ROLES,
         QUEUE_TYPE,
+        DESCRIPTION,
+        TAGS,
         COUNT
     };
-    static const char *const keys[COUNT] = {"topics",
-                                            "exchanges",
-                                            "queues",
-                                            "vhosts",
-                                            "acls",
-                                            "users",
-                                            "schemas",
-                                            "policies",
-                                            "operator-policies",
-                                            "roles",
-                                            "default-queue-type"};
+    static const char *const keys[COUNT] = {
+        "topics",   "exchanges",         "queues", "vhosts",      "acls", "users", "schemas",
+        "policies", "operator-policies", "roles",  VHOST_SETTINGS};
     static const enum definition_kind kinds[] = {
         KIND_TOPIC, KIND_EXCHANGE, KIND_QUEUE,  KIND_VHOST,           KIND_ACL,
         KIND_USER,  KIND_SCHEMA,   KIND_POLICY, KIND_OPERATOR_POLICY, KIND_ACL};
@@ -477,10 +474,14 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
     for (struct document_entry e = {0};
          fields[SCHEMAS].key != NULL && document_next_entry(&r->file, fields[SCHEMAS].value, "schemas", &e);)
         read_schema(r, &e);
-    if (fields[QUEUE_TYPE].key != NULL) /* The default virtual host is a definition only for this key. */
-        read_property(
-            r, definitions_add(r->set, KIND_VHOST, DEFAULT_VHOST, DEFAULT_VHOST, fields[QUEUE_TYPE].line),
-            &fields[QUEUE_TYPE]);
+    struct definition *vhost = NULL; /* The default one is a definition only for its settings. */
+    for (size_t i = QUEUE_TYPE; i < COUNT; i++) {
+        if (fields[i].key == NULL)
+            continue;
+        if (vhost == NULL)
+            vhost = definitions_add(r->set, KIND_VHOST, DEFAULT_VHOST, DEFAULT_VHOST, fields[i].line);
+        read_property(r, vhost, &fields[i]);
+    }
     read_section(r, &fields[USERS], KIND_USER, DEFAULT_VHOST);
     read_section(r, &fields[TOPICS], KIND_TOPIC, DEFAULT_VHOST);
     read_section(r, &fields[EXCHANGES], KIND_EXCHANGE, DEFAULT_VHOST);

@@ -287,12 +287,16 @@ static bool differs(const struct planner *p, const char *name)
     return strcmp(value_or(p->step->definition, name, ""), value_or(p->old, name, "")) != 0;
 }
 
-/* An absent type leaves the present one, because a file may name a virtual host only for its content. */
+/* An absent setting leaves the present one, because a file may name a virtual host only for its content. */
 static void compare_vhost(struct planner *p)
 {
-    const char *type = definition_get(p->step->definition, "default-queue-type");
-    if (type != NULL && strcmp(type, value_or(p->old, "default-queue-type", "classic")) != 0)
-        add_change(p, "default-queue-type");
+    const struct definition *d = p->step->definition;
+    for (size_t i = 0; i < d->property_count; i++) {
+        const char *name = d->properties[i].name;
+        const char *unset = strcmp(name, "default-queue-type") == 0 ? "classic" : "";
+        if (strcmp(d->properties[i].value, value_or(p->old, name, unset)) != 0)
+            add_change(p, name);
+    }
 }
 
 static void compare_user(struct planner *p)

@@ -3,6 +3,7 @@
 #define API_DEFINITIONS_RABBITMQ_H
 
 #include "node/api/definitions/definitions.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 
 /* If the text has RabbitMQ's format, returns its translation, which the caller frees, and sets `findings` of
  * the set. Invalid items are mistakes. Returns NULL for any other text, and at the end of the set's
@@ -12,5 +13,7 @@ char *rabbitmq_convert(struct definitions *set, const char *text, size_t size, s
  * `vhost` is NULL. Appends a text to the array `warnings` for what the format cannot hold. */
 char *rabbitmq_write(const struct definitions *set, const char *vhost, const char *cluster_name,
                      json_t *warnings);
+/* Returns the new object "metadata" of a virtual host. The members of `settings` may be NULL. */
+json_t *rabbitmq_vhost_metadata(const struct vhost_settings *settings);
 
 #endif

@@ -4,6 +4,7 @@
 #include "node/api/permissions/permissions.h"
 #include "node/security/names.h"
 #include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "proto/amqp/conditions.h"
 #include "proto/amqp/default_type.h"
 #include "proto/amqp/policy.h"
@@ -106,6 +107,34 @@ static json_t *section_of(struct translator *t, const char *section)
 
 /* ---- virtual hosts ---- */
 
+json_t *rabbitmq_join_tags(const json_t *tags)
+{
+    if (json_is_string(tags))
+        return json_copy((json_t *)tags);
+    struct bytes text = {0};
+    bool is_valid = tags == NULL || json_is_null(tags) || json_is_array(tags);
+    for (size_t i = 0; is_valid && i < json_array_size(tags) && text.size <= VHOST_TEXT_MAX; i++) {
+        const json_t *tag = json_array_get(tags, i);
+        is_valid = json_is_string(tag);
+        bytes_append(&text, ",", i > 0);
+        bytes_append(&text, json_string_value(tag), json_string_length(tag));
+    }
+    json_t *joined = is_valid ? json_stringn(text.size > 0 ? (const char *)text.data : "", text.size) : NULL;
+    bytes_close(&text);
+    return joined;
+}
+
+/* Takes over `text`, which is NULL if it was invalid. */
+static void keep_vhost_text(struct translator *t, const char *vhost, const char *name, json_t *text)
+{
+    if (text != NULL && json_string_length(text) <= VHOST_TEXT_MAX)
+        json_object_set(vhost_object(t, vhost), name, text);
+    else
+        report_harmless(t, DIFFERS,
+                        "a description or tags that are not a text of at most 1,024 bytes are not kept");
+    json_decref(text);
+}
+
 static void read_vhost_metadata(struct translator *t, const json_t *item, const char *vhost)
 {
     const json_t *metadata = json_object_get(item, "metadata");
@@ -116,9 +145,11 @@ static void read_vhost_metadata(struct translator *t, const json_t *item, const 
         json_object_set_new(vhost_object(t, vhost), "default-queue-type", json_string(type));
     else if (type[0] != '\0' && strcmp(type, "undefined") != 0)
         report(t, INVALID, "its default queue type must be " AMQP_QUEUE_TYPE_NAMES);
-    if ((description[0] != '\0' && strcmp(description, "Default virtual host") != 0) ||
-        !is_blank(json_object_get(item, "tags")) || !is_blank(json_object_get(metadata, "tags")))
-        report_harmless(t, DIFFERS, "its description and its tags are not kept");
+    if (description[0] != '\0' && strcmp(description, "Default virtual host") != 0)
+        keep_vhost_text(t, vhost, "description", json_string(description));
+    const json_t *tags = json_object_get(is_blank(json_object_get(item, "tags")) ? metadata : item, "tags");
+    if (!is_blank(tags))
+        keep_vhost_text(t, vhost, "tags", rabbitmq_join_tags(tags));
     if (json_is_true(json_object_get(metadata, "protected_from_deletion")))
         report_harmless(t, DIFFERS, "it is not protected from deletion");
     if (!is_blank(json_object_get(item, "limits")))

@@ -21,6 +21,10 @@ bool rabbitmq_is_definitions(const json_t *root);
  * or NULL if they are invalid. It is "unknown" if the hash is absent or hidden. */
 json_t *rabbitmq_password_hash(const json_t *user);
 
+/* Returns a virtual host's tags as a new text with commas, or NULL if they are invalid. `tags` is such a
+ * text, an array of texts, or NULL. */
+json_t *rabbitmq_join_tags(const json_t *tags);
+
 struct rabbitmq_translation {
     json_t *document; /* In the format of `flotilla apply`. It has no part that is not supported. */
     /* An array with at least one object for each item of the file, in the order of the kinds:

@@ -116,16 +116,29 @@ static void put_user(struct writer *w, const struct definition *d)
     append(w, "users", NULL, user);
 }
 
+json_t *rabbitmq_vhost_metadata(const struct vhost_settings *s)
+{
+    json_t *tags = json_array();
+    for (const char *at = s->tags; at != NULL && *(at += strspn(at, ", ")) != '\0'; at += strcspn(at, ",")) {
+        size_t size = strcspn(at, ",");
+        while (at[size - 1] == ' ')
+            size--;
+        json_array_append_new(tags, json_stringn(at, size));
+    }
+    return json_pack("{ss so ss*}", "description", s->description != NULL ? s->description : "", "tags", tags,
+                     "default_queue_type", s->default_queue_type);
+}
+
 /* The file of one virtual host describes it at the top level. The default one is always first in a list. */
 static void put_vhost(struct writer *w, const struct definition *d)
 {
-    const char *type = definition_get(d, "default-queue-type");
+    const struct vhost_settings settings = {definition_get(d, "default-queue-type"),
+                                            definition_get(d, "description"), definition_get(d, "tags")};
     json_t *item = w->names_vhosts ? json_array_get(json_object_get(w->root, "vhosts"), 0) : w->root;
     if (w->names_vhosts && strcmp(d->name, DEFAULT_VHOST) != 0)
         append(w, "vhosts", NULL, item = json_pack("{ss}", "name", d->name));
-    if (type != NULL)
-        json_object_set_new(item, "metadata",
-                            json_pack("{ss s[] ss}", "description", "", "tags", "default_queue_type", type));
+    if (d->property_count > 0)
+        json_object_set_new(item, "metadata", rabbitmq_vhost_metadata(&settings));
 }
 
 char *rabbitmq_write(const struct definitions *set, const char *vhost, const char *cluster_name,

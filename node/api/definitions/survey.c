@@ -14,8 +14,8 @@
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
-#include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/policies.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "node/service/schemas/registry.h"
 #include "node/session/authorize.h"
 #include "proto/kafka/migration.h"
@@ -518,17 +518,21 @@ static void match_vhost(void *data, const char *vhost)
         *sought = NULL;
 }
 
-/* The default virtual host is a definition only if the cluster or the file gives it a default queue type. */
+/* The default virtual host is a definition only if the cluster or the file gives it a setting. */
 static void add_vhost(struct apply_job *job, const char *vhost)
 {
-    const char *type = vhost_default_queue_type(job->session, vhost);
-    bool has_type = strcmp(type, "classic") != 0;
-    if (!has_type && strcmp(vhost, DEFAULT_VHOST) == 0 &&
+    const struct vhost_settings s = vhost_settings(job->session, vhost);
+    const bool has_type = strcmp(s.default_queue_type, "classic") != 0;
+    if (!has_type && s.description[0] == '\0' && s.tags[0] == '\0' && strcmp(vhost, DEFAULT_VHOST) == 0 &&
         definitions_find_name(&job->wanted, KIND_VHOST, vhost, vhost) == NULL)
         return;
     struct definition *d = definitions_add(&job->current, KIND_VHOST, vhost, vhost, 0);
     if (has_type)
-        add_text(&job->current, d, "default-queue-type", type);
+        add_text(&job->current, d, "default-queue-type", s.default_queue_type);
+    if (s.description[0] != '\0')
+        add_text(&job->current, d, "description", s.description);
+    if (s.tags[0] != '\0')
+        add_text(&job->current, d, "tags", s.tags);
 }
 
 static void read_vhost(struct apply_task *task)

@@ -7,7 +7,7 @@
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "node/service/visible_owner.h"
 #include "proto/queue/dependencies.h"
 #include "proto/util/memory.h"
@@ -83,10 +83,14 @@ void api_note_inexact(json_t *item, const char *text)
 static const struct field vhost_fields[] = {
     STRING("name", REQUIRED, "The virtual host's name."),
     STRING("default_queue_type", REQUIRED, "The type of a durable queue that AMQP declares without one."),
+    STRING("description", OPTIONAL, "A text for people."),
+    STRING("tags", OPTIONAL, "Words for people and tools, separated by commas."),
     {0}};
 static const struct field vhost_body[] = {
     STRING("default_queue_type", OPTIONAL,
            AMQP_QUEUE_TYPE_NAMES ". It also changes an existing virtual host, but none of its queues."),
+    STRING_IN("description", OPTIONAL, 0, VHOST_TEXT_MAX, "A text for people. An empty one removes it."),
+    STRING_IN("tags", OPTIONAL, 0, VHOST_TEXT_MAX, "Words for people and tools, separated by commas."),
     {0}};
 static const struct field vhost_parameter[] = {
     STRING_IN("vhost", REQUIRED, 1, QUEUE_NAME_MAX, "The virtual host's name."), {0}};
@@ -99,10 +103,13 @@ struct vhost_listing {
 static void add_vhost(void *data, const char *vhost)
 {
     struct vhost_listing *l = data;
-    if (api_page_includes_next(&l->page))
-        json_array_append_new(l->page.items,
-                              json_pack("{so ss}", "name", value_of_text(vhost), "default_queue_type",
-                                        vhost_default_queue_type(l->session, vhost)));
+    if (!api_page_includes_next(&l->page))
+        return;
+    const struct vhost_settings s = vhost_settings(l->session, vhost);
+    json_array_append_new(l->page.items, json_pack("{so ss ss* ss*}", "name", value_of_text(vhost),
+                                                   "default_queue_type", s.default_queue_type, "description",
+                                                   s.description[0] != '\0' ? s.description : NULL, "tags",
+                                                   s.tags[0] != '\0' ? s.tags : NULL));
 }
 
 static void on_vhosts_current(struct definition_req *req, int status)
@@ -122,11 +129,11 @@ static void list_vhosts(struct api_call *call)
 
 struct vhost_change {
     struct definition_req req;
-    const char *type;
+    struct vhost_settings settings;
     bool is_created;
 };
 
-static void on_default_type_set(struct definition_req *req, int status)
+static void on_vhost_altered(struct definition_req *req, int status)
 {
     req->created = container_of(req, struct vhost_change, req)->is_created;
     api_finish_creation(req, status);
@@ -137,18 +144,22 @@ static void on_vhost_exists(struct definition_req *req, int status)
     struct api_call *call = req->data;
     struct vhost_change *c = container_of(req, struct vhost_change, req);
     c->is_created = req->created;
-    if (status != 0 || c->type == NULL)
+    const struct vhost_settings *s = &c->settings;
+    if (status != 0 || (s->default_queue_type == NULL && s->description == NULL && s->tags == NULL))
         api_finish_creation(req, status);
     else
-        vhost_set_default_queue_type(call->session, req, api_vhost(call), c->type, on_default_type_set);
+        vhost_alter(call->session, req, api_vhost(call), s, on_vhost_altered);
 }
 
 static void put_vhost(struct api_call *call)
 {
     const char *type = api_string(call, "default_queue_type", NULL);
     struct vhost_change *c = api_allocate(call, sizeof(*c));
-    *c = (struct vhost_change){{.data = call}, .type = type != NULL ? amqp_queue_type_find(type) : NULL};
-    if (type != NULL && c->type == NULL)
+    *c = (struct vhost_change){{.data = call},
+                               .settings = {type != NULL ? amqp_queue_type_find(type) : NULL,
+                                            api_string(call, "description", NULL),
+                                            api_string(call, "tags", NULL)}};
+    if (type != NULL && c->settings.default_queue_type == NULL)
         api_fail(call, ERR_INVALID_ARGUMENT, "the default queue type must be " AMQP_QUEUE_TYPE_NAMES);
     else
         vhost_create(call->session, &c->req, api_vhost(call), on_vhost_exists);

@@ -19,6 +19,7 @@ static void count_active(void *data, const Flotilla__NodeRecord *node)
 struct factor {
     uint32_t replicas;
     uint32_t wanted; /* See `wanted_replicas` in struct topic_meta. */
+    bool declares_two;
 };
 
 /* Limits a default replication factor to the number of hosts. */
@@ -28,9 +29,9 @@ static struct factor default_factor(const struct cluster *c, uint32_t usual)
     uint32_t nodes = 0;
     metadata_each_node(m, count_active, &nodes);
     if (usual <= nodes) {
-        return (struct factor){usual, 0};
+        return (struct factor){.replicas = usual};
     }
-    return (struct factor){nodes, usual};
+    return (struct factor){.replicas = nodes, .wanted = usual};
 }
 
 static uint32_t requested_partitions(const struct cluster *c, uint32_t requested)
@@ -47,10 +48,11 @@ static struct factor requested_factor(const struct cluster *c, uint32_t requeste
 {
     const struct defaults *defaults = metadata_defaults(cluster_metadata(c));
     uint32_t usual = defaults_for_creation(defaults, DEFAULT_REPLICAS, cluster_options(c)->default_replicas);
-    struct factor factor = requested != 0 ? (struct factor){requested, 0} : default_factor(c, usual);
+    struct factor factor = requested != 0 ? (struct factor){.replicas = requested} : default_factor(c, usual);
     /* A majority of two is both of them, so two replicas would stop with either node. */
     if ((requested != 0 ? requested : usual) == 2) {
         factor.wanted = 3;
+        factor.declares_two = true;
     }
     return factor;
 }
@@ -199,7 +201,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     struct new_partitions added = partitions_with(factor, requested_partitions(c, request->partitions));
     if (request->n_assignment > 0) {
         uint32_t assigned = (uint32_t)request->assignment[0]->n_node_ids;
-        factor = (struct factor){assigned, assigned == 2 && request->replicas == 2 ? 3 : 0};
+        const bool declares_two = assigned == 2 && request->replicas == 2;
+        factor = (struct factor){assigned, declares_two ? 3 : 0, declares_two};
         added = partitions_with(factor, (uint32_t)request->n_assignment);
         added.assignment = request->assignment;
     }
@@ -222,8 +225,10 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     (void)snprintf(r->summary, sizeof r->summary,
                    "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
                    added.count, added.replicas);
-    if (added.replicas > factor.replicas) {
+    if (factor.declares_two) {
         plan_mark_spares(plan, added.count);
+    }
+    if (added.replicas > factor.replicas) {
         LOG(cluster_logger(c), LOG_INFO,
             "a topic gets three replicas instead of two, so that it tolerates a failure", "topic=%s",
             request->name);

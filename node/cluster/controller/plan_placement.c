@@ -183,7 +183,7 @@ int plan_place_or_reject(struct controller_request *r, struct candidates *candid
 void plan_mark_spares(struct plan *plan, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        plan->records[i].own_factor = plan->records[i].n_replicas == 3 ? 2 : 0;
+        plan->records[i].declared_factor = 2;
     }
 }
 

@@ -18,6 +18,7 @@ struct new_target {
     enum move_reason reason;
     bool is_pinned;
     uint8_t own_factor;
+    unsigned declared_factor; /* 0 leaves it as it is. */
     Flotilla__PartitionTarget record;
 };
 
@@ -64,6 +65,7 @@ static void add_target(struct reassignment *a, const struct partition_meta *p,
 {
     struct node_set current = partition_target(p);
     if (target->is_pinned == p->is_pinned && target->own_factor == p->own_factor &&
+        (target->declared_factor == 0 || target->declared_factor == partition_declared_factor(p)) &&
         target->nodes.count == current.count &&
         memcmp(target->nodes.ids, current.ids, current.count * sizeof *current.ids) == 0)
         return;
@@ -76,6 +78,7 @@ static void add_target(struct reassignment *a, const struct partition_meta *p,
     stored->record.reason = stored->reason;
     stored->record.pinned = stored->is_pinned;
     stored->record.own_factor = stored->own_factor;
+    stored->record.declared_factor = stored->declared_factor;
     a->command.targets[a->command.n_targets++] = &stored->record;
     candidates_note_target(&a->candidates, &current, &stored->nodes);
 }
@@ -137,8 +140,8 @@ static void add_spare(struct reassignment *a, const struct node_set *current, st
     if (current->count >= 3 && node_set_on_host(&target->nodes, current->ids[2]) == 0 &&
         candidates_find(&a->candidates, current->ids[2]) != NULL)
         node_set_add(&target->nodes, current->ids[2]);
-    target->own_factor =
-        placement_extend(a->candidates.nodes, a->candidates.count, &target->nodes, 3) ? 2 : 3;
+    (void)placement_extend(a->candidates.nodes, a->candidates.count, &target->nodes, 3);
+    target->own_factor = 3;
 }
 
 static int plan_move(struct reassignment *a, const struct topic_meta *topic, const struct partition_meta *p,
@@ -160,6 +163,8 @@ static int plan_move(struct reassignment *a, const struct topic_meta *topic, con
             target->nodes.count);
     target->reason = MOVE_REQUESTED;
     target->is_pinned = change->action != PARTITION_MOVE_UNPINNED;
+    if (has_spares || target->nodes.count != factor)
+        target->declared_factor = target->nodes.count;
     if (has_spares && target->nodes.count == 2)
         add_spare(a, &current, target);
     else if (target->nodes.count != factor)
@@ -191,6 +196,7 @@ static int plan_cancel(struct reassignment *a, const struct partition_meta *p, s
     target->reason = MOVE_CLEANUP;
     target->is_pinned = p->move->origin_is_pinned;
     target->own_factor = p->move->origin_own_factor;
+    target->declared_factor = p->move->origin_declared_factor;
     return check_majority(a, p, &target->nodes);
 }
 
@@ -335,8 +341,12 @@ static void reduce_target(const struct reassignment *a, const struct partition_m
 static int plan_factor(struct reassignment *a, const struct topic_meta *topic, const struct partition_meta *p,
                        uint32_t replicas)
 {
-    struct new_target target = {
-        .nodes = partition_target(p), .reason = MOVE_REPLICATION_FACTOR, .is_pinned = p->is_pinned};
+    struct new_target target = {.nodes = partition_target(p),
+                                .reason = MOVE_REPLICATION_FACTOR,
+                                .is_pinned = p->is_pinned,
+                                .declared_factor = replicas};
+    if (replicas == 2 && partition_has_spare(p))
+        return 0; /* A repeated declaration must not remove the spare. */
     if (target.nodes.count > replicas)
         reduce_target(a, p, &target.nodes, replicas);
     if (!placement_extend(a->candidates.nodes, a->candidates.count, &target.nodes, replicas)) {

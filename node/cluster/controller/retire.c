@@ -82,8 +82,7 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
         item->record.replicas = item->nodes.ids;
         item->record.reason = MOVE_NODE_LEAVING;
         item->record.pinned = p->is_pinned;
-        item->record.own_factor =
-            p->own_factor != 0 && p->own_factor < target.count ? target.count : p->own_factor;
+        item->record.own_factor = p->own_factor;
         body.targets[body.n_targets++] = &item->record;
         if (p->own_factor == 0 && target.count > body.wanted_replicas)
             body.wanted_replicas = target.count;

@@ -141,12 +141,14 @@ int command_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *me
 static struct partition_move current_move(const struct partition_meta *p)
 {
     struct node_set target = partition_target(p);
-    return p->move != NULL ? *p->move
-                           : (struct partition_move){.target = target,
-                                                     .origin = target,
-                                                     .origin_is_pinned = p->is_pinned,
-                                                     .origin_own_factor = p->own_factor,
-                                                     .voters = target};
+    if (p->move != NULL)
+        return *p->move;
+    return (struct partition_move){.target = target,
+                                   .origin = target,
+                                   .origin_is_pinned = p->is_pinned,
+                                   .origin_own_factor = p->own_factor,
+                                   .origin_declared_factor = (uint8_t)partition_declared_factor(p),
+                                   .voters = target};
 }
 
 static void add_replicas(struct partition_meta *p, const struct node_set *nodes)
@@ -216,6 +218,8 @@ static void set_target(struct metadata *m, const Flotilla__PartitionTarget *reco
     move.started_ms = time_ms;
     p->is_pinned = record->pinned;
     p->own_factor = (uint8_t)record->own_factor;
+    if (record->declared_factor != 0)
+        p->declared_factor = (uint8_t)record->declared_factor;
     put_move(m, p, &move);
     tables_note_partition_change(m, topic, p);
 }
@@ -316,6 +320,7 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
     record->members_index = p->members_index;
     record->pinned = p->is_pinned;
     record->own_factor = p->own_factor;
+    record->declared_factor = p->declared_factor;
     if (p->move == NULL)
         return;
     record->n_replicas = p->move->target.count;
@@ -325,6 +330,7 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
     record->move->origin = p->move->origin.ids;
     record->move->origin_pinned = p->move->origin_is_pinned;
     record->move->origin_own_factor = p->move->origin_own_factor;
+    record->move->origin_declared_factor = p->move->origin_declared_factor;
     record->move->n_voters = p->move->voters.count;
     record->move->voters = p->move->voters.ids;
     record->move->n_learners = p->move->learners.count;
@@ -347,6 +353,7 @@ int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRec
     struct partition_move move = {.target = partition_target(p),
                                   .origin_is_pinned = stored->origin_pinned,
                                   .origin_own_factor = (uint8_t)stored->origin_own_factor,
+                                  .origin_declared_factor = (uint8_t)stored->origin_declared_factor,
                                   .reason = (enum move_reason)stored->reason,
                                   .started_ms = stored->started_ms};
     if (stored->reason >= MOVE_REASONS || stored->n_origin == 0 ||

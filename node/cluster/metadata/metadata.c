@@ -287,7 +287,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         *partition = (struct partition_meta){
             .index = records[i]->index,
             .is_pinned = records[i]->pinned,
-            .own_factor = (uint8_t)records[i]->own_factor,
+            .declared_factor = (uint8_t)records[i]->declared_factor,
             .raft_group_id = records[i]->raft_group_id,
             .replica_count = (unsigned)records[i]->n_replicas,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,

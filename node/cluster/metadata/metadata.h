@@ -60,7 +60,7 @@ struct partition_move {
     struct node_set target; /* The wanted voters, with the preferred leader first. */
     struct node_set origin; /* The target before the move. Cancelling returns to it. */
     bool origin_is_pinned;
-    uint8_t origin_own_factor;
+    uint8_t origin_own_factor, origin_declared_factor;
     struct node_set voters;
     struct node_set learners;
     enum move_reason reason;
@@ -71,8 +71,10 @@ struct partition_meta {
     uint32_t index;
     bool is_pinned; /* The operator chose the nodes, so the balancer only replaces leaving and lost ones. */
     /* If not 0, the operator gave this partition alone that many replicas. It then grows back to this number
-     * instead of the topic's `wanted_replicas`. The value 2 beside a target of three marks a spare. */
+     * instead of the topic's `wanted_replicas`. */
     uint8_t own_factor;
+    /* The number of replicas that a client last asked for, or 0. It only decides what is reported. */
+    uint8_t declared_factor;
     uint64_t raft_group_id;
     /* The ids of all nodes that run a replica: the target, followed during a move by the other members. The
      * first is the preferred leader. A retired node stays listed until it is replaced. */

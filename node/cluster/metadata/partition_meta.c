@@ -21,7 +21,7 @@ struct node_set partition_target(const struct partition_meta *p)
 
 bool partition_has_spare(const struct partition_meta *p)
 {
-    return p->own_factor == 2 && partition_target(p).count == 3;
+    return p->declared_factor == 2 && partition_target(p).count == 3;
 }
 
 unsigned partition_declared_factor(const struct partition_meta *p)

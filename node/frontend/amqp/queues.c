@@ -1,7 +1,7 @@
 /* Handles queue.declare, queue.purge and queue.delete. */
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
-#include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

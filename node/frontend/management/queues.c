@@ -3,8 +3,8 @@
 #include "node/api/values.h"
 #include "node/frontend/management/resources.h"
 #include "node/monitor/objects.h"
-#include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/policies.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "proto/amqp/policy.h"
 #include <math.h>
 #include <stdio.h>

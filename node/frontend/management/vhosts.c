@@ -1,7 +1,9 @@
 /* The routes of virtual hosts. */
+#include "node/api/definitions/rabbitmq.h"
+#include "node/api/definitions/rabbitmq_translate.h"
 #include "node/frontend/management/resources.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/definitions/default_queue_type.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -20,8 +22,8 @@ static json_t *describe_state(struct api_call *call)
 
 static json_t *describe(struct api_call *call, json_t *item)
 {
-    json_t *metadata = json_pack("{ss s[] ss}", "description", "", "tags", "default_queue_type",
-                                 vhost_default_queue_type(call->session, management_text(item, "name")));
+    const struct vhost_settings settings = vhost_settings(call->session, management_text(item, "name"));
+    json_t *metadata = rabbitmq_vhost_metadata(&settings);
     json_t *object = json_pack("{ss sb so so}", "name", management_text(item, "name"), "tracing", false,
                                "cluster_state", describe_state(call), "metadata", metadata);
     json_object_update(object, metadata);
@@ -57,19 +59,24 @@ static json_t *vhost_argument(const struct api_call *call)
     return json_pack("{ss}", "vhost", api_vhost(call));
 }
 
-/* The description and the tags have no effect on messages, so they may be dropped. */
+/* As in RabbitMQ, an omitted type stays, and an omitted description or list of tags is removed. */
 static void put_vhost(struct api_call *call)
 {
     const char *type = api_string(call, "default_queue_type", api_string(call, "defaultqueuetype", ""));
     bool has_type = type[0] != '\0' && strcmp(type, "undefined") != 0;
-    if (api_boolean(call, "tracing"))
+    const json_t *given = json_object_get(json_object_get(call->arguments, ARGUMENT_BODY), "tags");
+    json_t *tags = api_keep(call, rabbitmq_join_tags(given));
+    if (tags == NULL)
+        api_fail(call, ERR_INVALID_ARGUMENT, "tags must be a text, or a list of texts");
+    else if (api_boolean(call, "tracing"))
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "Flotilla has no firehose; omit tracing, and see flotilla trace");
     else
-        management_run(
-            call, "putVhost",
-            json_pack("{ss ss*}", "vhost", api_vhost(call), "default_queue_type", has_type ? type : NULL),
-            management_respond_put);
+        management_run(call, "putVhost",
+                       json_pack("{ss ss* ss sO}", "vhost", api_vhost(call), "default_queue_type",
+                                 has_type ? type : NULL, "description", api_string(call, "description", ""),
+                                 "tags", tags),
+                       management_respond_put);
 }
 
 /* ---- deleting. RabbitMQ deletes the content too, and deleteVhost does not. ---- */
@@ -147,6 +154,7 @@ static void delete_vhost(struct api_call *call)
 static const struct field parameters[] = {PATH_NAME("vhost"), COLUMNS_PARAMETER, {0}};
 static const struct field body[] = {STRING("default_queue_type", OPTIONAL, ""),
                                     STRING("defaultqueuetype", OPTIONAL, ""),
+                                    STRING("description", OPTIONAL, ""),
                                     BOOLEAN("tracing", OPTIONAL, ""),
                                     {0}};
 

@@ -39,7 +39,6 @@ DIFFERENCES = {
     "GET /whoami": "without access control, which would need TLS here, every client is anonymous",
     "ProtocolPorts": "it expects one port on all nodes, and a local cluster has three",
     "PUT /cluster-name": "the cluster's id cannot change",
-    "PUT /vhosts/{name}": "a virtual host has no description or tags",
     "lists deprecated feature flags$": "the list is empty",
 }
 

@@ -12,6 +12,7 @@
 #include "node/service/name_gate.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/definitions/vhost_settings.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/session/access.h"
 
@@ -27,7 +28,7 @@ struct definition_op {
         struct queue_declaration queue;
         struct exchange_meta exchange;
         const struct policy *policy;
-        const char *default_queue_type;
+        struct vhost_settings vhost_changes;
         struct {
             const struct queue_setting *changes;
             size_t count;
@@ -135,6 +136,10 @@ static inline bool declarations_are_comparable(struct declaration a, struct decl
     return a.size > 0 && b.size > 0;
 }
 bool declarations_equal(struct declaration a, struct declaration b);
+
+/* ---- definition_view.c ---- */
+
+bool vhost_is_listed(const struct session *session, const char *vhost);
 
 /* ---- policy_calls.c ---- */
 

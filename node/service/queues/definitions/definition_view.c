@@ -1,7 +1,7 @@
 /* Shows a session the definitions that it may describe; see definitions.h. */
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
-#include "node/service/queues/definitions/definitions.h"
+#include "node/service/queues/definitions/definition_op.h"
 #include <string.h>
 
 struct listing {
@@ -53,11 +53,16 @@ const struct exchange_meta *view_exchange(const struct session *session, const c
     return e != NULL && is_visible(session, ACL_EXCHANGE, vhost, name) ? e : NULL;
 }
 
+bool vhost_is_listed(const struct session *session, const char *vhost)
+{
+    return strcmp(vhost, VHOST_DEFAULT) == 0 || is_visible(session, ACL_QUEUE, vhost, ACL_WILDCARD) ||
+           authorize_permits(session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
 static void list_vhost(void *data, const char *vhost)
 {
     const struct listing *l = data;
-    if (strcmp(vhost, VHOST_DEFAULT) == 0 || is_visible(l->session, ACL_QUEUE, vhost, ACL_WILDCARD) ||
-        authorize_permits(l->session, ACL_MONITOR, ACL_CLUSTER, ACL_CLUSTER_NAME))
+    if (vhost_is_listed(l->session, vhost))
         l->each.vhost(l->data, vhost);
 }
 

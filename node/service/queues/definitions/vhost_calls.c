@@ -1,7 +1,6 @@
 /* Creates, finds and deletes virtual hosts; see definitions.h. The virtual host is the call's object, so the
  * call itself is in none. */
 #include "node/service/admin/admin.h"
-#include "node/service/queues/definitions/default_queue_type.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -62,7 +61,7 @@ void vhost_delete(const struct session *session, struct definition_req *req, con
                         cb);
 }
 
-/* ---- the default queue type ---- */
+/* ---- settings ---- */
 
 const char *vhost_default_queue_type(const struct session *session, const char *vhost)
 {
@@ -71,28 +70,47 @@ const char *vhost_default_queue_type(const struct session *session, const char *
     return type != NULL ? type : "classic";
 }
 
-static int evaluate_set_type(struct definition_op *op)
+struct vhost_settings vhost_settings(const struct session *session, const char *vhost)
 {
-    const char *type = op->default_queue_type;
+    const Flotilla__VhostRecord *record = metadata_vhost(cluster_metadata(session->service->cluster), vhost);
+    const bool is_shown = record != NULL && vhost_is_listed(session, vhost);
+    return (struct vhost_settings){vhost_default_queue_type(session, vhost),
+                                   is_shown ? record->description : "", is_shown ? record->tags : ""};
+}
+
+/* Returns true if `value` is not NULL and changes the field. */
+static bool assign(char **field, const char *value)
+{
+    if (value == NULL || strcmp(*field, value) == 0)
+        return false;
+    *field = (char *)value;
+    return true;
+}
+
+static int evaluate_alter(struct definition_op *op)
+{
+    const struct vhost_settings *changes = &op->vhost_changes;
+    char detail[AUDITED_DETAIL_SIZE];
     int rc = op_require(op, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (rc != 0 || (rc = evaluate_find(op)) != 0)
         return rc;
-    if (strcmp(vhost_default_queue_type(op->session, op->name), type) == 0)
+    Flotilla__VhostRecord record = *metadata_vhost(op_metadata(op), op->name);
+    record.default_queue_type = (char *)vhost_default_queue_type(op->session, op->name);
+    bool differs = assign(&record.default_queue_type, changes->default_queue_type);
+    differs |= assign(&record.description, changes->description);
+    differs |= assign(&record.tags, changes->tags);
+    if (!differs)
         return op_confirm(op, 0);
-    Flotilla__VhostRecord record = FLOTILLA__VHOST_RECORD__INIT;
-    record.name = (char *)op->name;
-    record.default_queue_type = (char *)type;
-    op_begin_change(op, "set-default-queue-type", type);
+    snprintf(detail, sizeof detail, "default-queue-type=%s", record.default_queue_type);
+    op_begin_change(op, "alter-vhost", detail);
     cluster_submit(op->service->cluster, &op->change, METADATA_COMMAND(ALTER_VHOST, .alter_vhost = &record),
                    op_on_changed);
     return OP_PENDING;
 }
 
-void vhost_set_default_queue_type(const struct session *session, struct definition_req *req,
-                                  const char *vhost, const char *type, definition_cb cb)
+void vhost_alter(const struct session *session, struct definition_req *req, const char *vhost,
+                 const struct vhost_settings *changes, definition_cb cb)
 {
-    definition_op_start(
-        session, req,
-        &(struct definition_op){evaluate_set_type, "vhost", "", .name = vhost, .default_queue_type = type},
-        cb);
+    const struct definition_op call = {evaluate_alter, "vhost", "", .name = vhost, .vhost_changes = *changes};
+    definition_op_start(session, req, &call, cb);
 }

@@ -83,6 +83,23 @@ static void test_default_queue_types_survive_both_exports_and_pruning(void **sta
     assert_int_not_equal(call(&admin, "applyDefinitions", document("default-queue-type: lazy", false)), 0);
 }
 
+static void test_description_and_tags_of_vhosts_survive_both_exports(void **state)
+{
+    static const char set[] = "{description: Main, vhosts: {shop: {description: 'A: b', tags: 'team a,eu'}}}";
+    (void)state;
+    apply(&admin, set, false);
+    for (int rabbitmq = 0; rabbitmq < 2; rabbitmq++) {
+        assert_int_equal(call(&admin, "exportDefinitions", json_pack("{sb}", "rabbitmq", rabbitmq)), 0);
+        char *exported = strdup(json_string_value(json_object_get(last.body, "document")));
+        apply(&admin, "{description: '', vhosts: {shop: {description: '', tags: ''}}}", false);
+        assert_int_equal(number("done"), 2);
+        apply(&admin, exported, false);
+        apply(&admin, set, false);
+        assert_int_equal(number("done"), 0);
+        free(exported);
+    }
+}
+
 static void test_short_password_fails_the_plan_unless_it_is_unchanged(void **state)
 {
     const char *text =
@@ -520,6 +537,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_imported_default_queue_type_selects_policies_and_ends_with_its_vhost),
         TEST(test_default_queue_types_survive_both_exports_and_pruning),
+        TEST(test_description_and_tags_of_vhosts_survive_both_exports),
         TEST(test_short_password_fails_the_plan_unless_it_is_unchanged),
         TEST(test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys),
         TEST(test_policy_without_known_keys_still_shields_its_queues),

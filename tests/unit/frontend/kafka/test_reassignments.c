@@ -31,6 +31,15 @@ static void create_assigned(const char *nodes)
     client_close(&c);
 }
 
+static void set_factor(const char *topic, int replicas)
+{
+    struct client c;
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(
+        client_run(&c, NULL, "setReplicationFactor", "{'topic': '%s', 'replicas': %d}", topic, replicas), 0);
+    client_close(&c);
+}
+
 /* `declared` is 0 if it is the real number. */
 static void assert_factors(const char *topic, json_int_t real, json_int_t declared)
 {
@@ -66,6 +75,10 @@ static void test_assignment_of_two_nodes_gets_a_third(void **state)
     ASSERT_IDS(found.topics.items[0].partitions.items[0].replica_nodes, 2, 1);
     ASSERT_IDS(found.topics.items[0].partitions.items[1].replica_nodes, 3, 2);
     assert_factors("pair", 3, 2);
+    set_factor("pair", 2);
+    assert_factors("pair", 3, 2);
+    set_factor("pair", 3);
+    assert_factors("pair", 3, 0);
 }
 
 /* Returns the partition's error. */
