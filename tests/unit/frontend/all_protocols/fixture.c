@@ -575,6 +575,10 @@ static void configure(struct node_config *config)
     local_nodes_enable_protocols(config);
     strcpy(config->webhook_hosts, "hooks.test");
     config->retention_check_ms = 1000;
+    if (scene.creator->keeps_users) {
+        config->security.access_control = ACCESS_PERMISSIVE;
+        strcpy(config->security.super_users, ANONYMOUS_USER);
+    }
 }
 
 void scene_open(const struct creator *creator)

@@ -37,6 +37,7 @@ struct creator {
     const char *options;
     const struct worker *worker; /* That of the creator's protocol, or a usual one. */
     bool is_stream;
+    bool keeps_users;           /* The node stores users and ACLs, but needs no login. */
     const char *topic_settings; /* If not NULL, the queue reads the topic "t", which has these settings. */
 };
 extern const struct creator creators[]; /* It ends with {0}. */

@@ -2,115 +2,291 @@
  * nothing, and a question about a missing feature has an empty answer. */
 #include "node/frontend/management/management.h"
 #include "node/frontend/management/routes.h"
+#include "node/frontend/sqs/call/call.h"
+#include "node/frontend/sqs/services.h"
 #include "proto/amqp/arguments.h"
+#include "proto/kafka/tables.h"
+#include "tests/unit/frontend/all_protocols/declarations.h"
 #include "tests/unit/frontend/all_protocols/fixture.h"
+#include "tests/unit/support/message_text.h"
+#include "tests/unit/support/protocols/kafka_client.h"
+#include "tests/unit/support/protocols/sqs_client.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
+#define FOR_EACH_ROW(d)                                                                                      \
+    for (const struct declaration_row *d = declarations; d < declarations + COUNT_OF(declarations); d++)
 
-#define HINTS "'x-queue-mode':'lazy','x-count':3,'durable':'no','x-more':{'list':[1.5,true,null]}"
-#define QUEUE(arguments)                                                                                     \
-    {                                                                                                        \
-        "/queues/%2F/", "{'durable':true,'auto_delete':false,'arguments':{" arguments "}}"                   \
-    }
-#define QUORUM "'x-queue-type':'quorum',"
+static struct kafka_client kafka;
+static struct sqs_client sqs;
+static json_t *response;   /* To the last request. */
+static char last_arn[256]; /* Of the last SNS subscription. */
 
-static const struct {
-    const char *path, *body; /* The row's number completes the path. */
-} declarations[] = {
-    QUEUE("'x-queue-type':'classic'," HINTS),
-    QUEUE(QUORUM "'x-quorum-initial-group-size':3,'x-message-ttl':0,'x-expires':900000,'x-max-length':1"),
-    QUEUE(QUORUM "'x-max-length-bytes':9,'x-overflow':'reject-publish','x-delivery-limit':-1"),
-    QUEUE(QUORUM "'x-dead-letter-exchange':'','x-dead-letter-routing-key':'7'"),
-    QUEUE(QUORUM "'x-dead-letter-exchange':'e','x-dead-letter-strategy':'at-most-once','x-max-priority':2"),
-    QUEUE(QUORUM "'x-delayed-retry-type':'all','x-delayed-retry-min':1,'x-delayed-retry-max':2"),
-    QUEUE(QUORUM "'x-single-active-consumer':true,'x-consumer-timeout':60000,'x-rate':5"),
-    QUEUE(QUORUM "'x-topic':'t','x-filter':'a = 1','x-order':'key'"),
-    QUEUE(QUORUM "'x-schema-validation':'id','x-schema-subject':'s'"),
-    QUEUE("'x-queue-type':'stream','x-max-age':'7D','x-stream-max-segment-size-bytes':1000000,"
-          "'x-stream-filter-size-bytes':16,'x-initial-cluster-size':3"),
-    {"/exchanges/%2F/", "{'type':'topic','internal':true,'arguments':{'alternate-exchange':'a'," HINTS "}}"},
-    {"/exchanges/%2F/", "{'type':'direct','arguments':{'x-delayed-type':'fanout','hash-header':'h'}}"},
-    {"/exchanges/%2F/",
-     "{'type':'x-delayed-message','durable':false,'arguments':{'x-delayed-type':'topic'}}"},
-    {"/exchanges/%2F/", "{'type':'x-consistent-hash','arguments':{'hash-header':'h'}}"},
-    {"/policies/%2F/",
-     "{'pattern':'^p','apply-to':'queues','priority':1,'definition':{'max-length':3,'queue-mode':'lazy'}}"},
-    {"/operator-policies/%2F/",
-     "{'pattern':'^p','apply-to':'queues','priority':0,'definition':{'message-ttl':9}}"},
-    {"/vhosts/", "{'default_queue_type':'quorum'}"},
-};
-
-static json_t *last_result;
-
-static void keep_result(json_t *result)
+static void keep_response(json_t *value)
 {
-    json_decref(last_result);
-    last_result = json_incref(result);
+    json_decref(response);
+    response = json_incref(value);
+}
+
+static void take_response(json_t *value)
+{
+    json_decref(response);
+    response = value;
+}
+
+/* ---- the requests. Each function returns true if its request succeeds. ---- */
+
+static bool send_api(const char *name, const char *rest)
+{
+    bool succeeds = call(name, "%s", rest);
+    keep_response(succeeds ? scene.result : NULL);
+    if (!succeeds)
+        take_response(json_string(scene.api.message));
+    return succeeds;
+}
+
+static bool send_http(const char *name, const char *rest)
+{
+    char line[1024];
+    snprintf(line, sizeof line, "%s %s", name, rest);
+    int status = registry_client_call(&scene.management, line);
+    if (strncmp(rest, "/api/", strlen("/api/")) != 0)
+        take_response(json_string(scene.management.body));
+    return status < 300;
+}
+
+/* Converts the numbers, strings and arrays of a Kafka message. */
+static json_t *kafka_to_json(const struct kafka_type *type, const char *message)
+{
+    json_t *object = json_object();
+    for (const struct kafka_field *f = type->fields; f < type->fields + type->field_count; f++) {
+        const void *at = message + f->offset;
+        const struct kafka_string *string = at;
+        json_t *value = NULL;
+        if (f->kind == KAFKA_KIND_INT8)
+            value = json_integer(*(const int8_t *)at);
+        else if (f->kind == KAFKA_KIND_INT32)
+            value = json_integer(*(const int32_t *)at);
+        else if (f->kind == KAFKA_KIND_INT64)
+            value = json_integer(*(const int64_t *)at);
+        else if (f->kind == KAFKA_KIND_STRING && string->size > 0)
+            value = json_stringn(string->data, (size_t)string->size);
+        else if (f->kind == KAFKA_KIND_ARRAY && f->of != NULL)
+            value = json_array();
+        for (int32_t i = 0; json_is_array(value) && i < kafka_items_load(at).count; i++)
+            json_array_append_new(value, kafka_to_json(f->of(), (const char *)kafka_items_load(at).items +
+                                                                    (size_t)i * f->of()->size));
+        if (value != NULL)
+            json_object_set_new(object, f->name, value);
+    }
+    return object;
+}
+
+static bool send_kafka(const char *name, const char *rest)
+{
+    const struct kafka_api *api = kafka_api_at(0);
+    for (size_t i = 1; strcmp(api->name, name) != 0; i++)
+        api = kafka_api_at(i);
+    const void *message = kafka_client_call_text(&kafka, api->key, api->newest_version, "%s", rest);
+    take_response(kafka_to_json(api->response_type(), message));
+    return kafka_response_first_error(api->key, message) == 0;
+}
+
+static bool send_nats(const char *name, const char *rest)
+{
+    take_response(json_loads(nats_client_request(&scene.nats, name, NULL, text("%s", rest)), 0, NULL));
+    return response != NULL && json_object_get(response, "error") == NULL;
+}
+
+static bool send_sqs(const char *name, const char *rest)
+{
+    const char *error = sqs_client_call(&sqs, name, "%s", rest);
+    keep_response(sqs.output);
+    return *error == '\0';
+}
+
+static bool send_sns(const char *name, const char *rest)
+{
+    const char *error = sqs_client_call_form(&sqs, "Version=2010-03-31&Action=%s&%s%s", name, rest,
+                                             rest[strlen(rest) - 1] == '=' ? last_arn : "");
+    if (strcmp(name, "Subscribe") == 0)
+        snprintf(last_arn, sizeof last_arn, "%s", sqs_client_element(&sqs, "SubscriptionArn"));
+    take_response(json_string(sqs_client_element(&sqs, "")));
+    return *error == '\0';
+}
+
+/* Returns the response as compact JSON, with ' for ". */
+static const char *response_text(void)
+{
+    static char buffer[32 * 1024];
+    size_t size = json_dumpb(response, buffer, sizeof buffer - 1, JSON_COMPACT | JSON_ENCODE_ANY);
+    assert_true(size < sizeof buffer);
+    buffer[size] = '\0';
+    for (char *quote = buffer; (quote = strchr(quote, '"')) != NULL;)
+        *quote = '\'';
+    return buffer;
+}
+
+static bool send_line(enum interface interface, const char *line)
+{
+    static bool (*const senders[])(const char *name, const char *rest) = {
+        [API] = send_api,   [HTTP] = send_http, [KAFKA] = send_kafka,
+        [NATS] = send_nats, [SQS] = send_sqs,   [SNS] = send_sns};
+    char name[128];
+    const int size = (int)strcspn(line, " ");
+    snprintf(name, sizeof name, "%.*s", size, line);
+    return senders[interface](name, line + size + (line[size] == ' '));
 }
 
 static int set_up(void **state)
 {
+    static const struct creator administrator = {.keeps_users = true};
     (void)state;
-    scene_open(creators);
-    scene.management.inspect = keep_result;
+    scene_open(&administrator);
+    scene.management.inspect = keep_response;
+    kafka_client_open(&kafka, scene.cluster.env, node_port(scene.cluster.nodes[0], "kafka"));
+    sqs = (struct sqs_client){.cluster = &scene.cluster};
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    keep_result(NULL);
+    keep_response(NULL);
+    kafka_client_close(&kafka);
+    sqs_client_close(&sqs);
     scene_close();
     return 0;
 }
 
-static void request(const char *method, size_t row, const char *body)
-{
-    char line[1024];
-    snprintf(line, sizeof line, "%s /api%sn%zu %s", method, declarations[row].path, row, body);
-    if (body[0] == '\0')
-        line[strlen(line) - 1] = '\0';
-    if (registry_client_call(&scene.management, line) >= 300)
-        fail_msg("%s: %s", line, scene.management.body);
-}
+/* ---- the table ---- */
 
-static void assert_reads_back(size_t row)
+static void assert_reads_back(const struct declaration_row *d)
 {
-    json_t *declared = json_loads(text("%s", declarations[row].body), 0, NULL), *value;
+    if (!send_line(d->interface, d->read))
+        fail_msg("%s: %s", d->read, response_text());
+    if (d->expected != NULL) {
+        for (const char *at = d->expected; *at != '\0'; at += strspn(at, " ")) {
+            const size_t size = strcspn(at, " ");
+            const char *actual = response_text();
+            if (memmem(actual, strlen(actual), at, size) == NULL)
+                fail_msg("%s lacks %.*s: %s", d->read, (int)size, at, actual);
+            at += size;
+        }
+        return;
+    }
+    json_t *declared = json_loads(text("%s", strchr(d->declare, '{')), 0, NULL), *value;
     const char *name;
-    request("GET", row, "");
+    assert_true(json_object_size(declared) > 0);
     json_object_foreach (declared, name, value)
-        if (!json_equal(value, json_object_get(last_result, name)))
-            fail_msg("row %zu reads back with %s %s", row, name,
-                     json_dumps(json_object_get(last_result, name), JSON_ENCODE_ANY));
+        if (!json_equal(value, json_object_get(response, name)))
+            fail_msg("%s returns another value of %s: %s", d->read, name, response_text());
     json_decref(declared);
 }
 
-static void export_definitions(char **document)
+/* Returns the cluster's definitions in both formats, as a new text. */
+static char *export_definitions(void)
 {
-    require("exportDefinitions", "{'rabbitmq':true}");
-    *document = strdup(json_string_value(json_object_get(scene.result, "document")));
+    json_t *both = json_array();
+    for (int i = 0; i < 2; i++) {
+        require("exportDefinitions", "{'rabbitmq':%s}", i == 0 ? "false" : "true");
+        json_array_append(both, json_object_get(scene.result, "document"));
+    }
+    char *documents = json_dumps(both, 0);
+    json_decref(both);
+    return documents;
 }
 
 static void test_declaration_reads_back_and_can_be_repeated(void **state)
 {
-    char *before, *after;
     (void)state;
-    require("registerSchema", "{'subject':'s','format':'JSON','schema':'{}'}");
-    for (size_t row = 0; row < COUNT_OF(declarations); row++) {
-        request("PUT", row, declarations[row].body);
-        assert_reads_back(row);
+    FOR_EACH_ROW(d)
+    {
+        if (!send_line(d->interface, d->declare))
+            fail_msg("%s: %s", d->declare, response_text());
+        assert_reads_back(d);
+        char *before = export_definitions();
+        if (send_line(d->interface, d->declare) == d->fails_if_repeated)
+            fail_msg("%s, when it is repeated: %s", d->declare, response_text());
+        assert_reads_back(d);
+        char *after = export_definitions();
+        if (strcmp(before, after) != 0)
+            fail_msg("repeating %s changes the definitions from %s to %s", d->declare, before, after);
+        free(before);
+        free(after);
     }
-    export_definitions(&before);
-    assert_non_null(strstr(before, "x-queue-mode"));
-    for (size_t row = 0; row < COUNT_OF(declarations); row++) {
-        request("PUT", row, declarations[row].body);
-        assert_reads_back(row);
+}
+
+/* This covers the protocols that can declare a queue, but not read it. */
+static void test_every_creator_can_repeat_its_declaration(void **state)
+{
+    (void)state;
+    for (const struct creator *c = creators; c->name != NULL; c++) {
+        if (strcmp(c->name, "sns") == 0) /* It expects a request for confirmation, which comes only once. */
+            continue;
+        scene_open(c);
+        assert_true(scene_create_queue(""));
+        char *before = export_definitions();
+        (void)scene_create_queue("");
+        char *after = export_definitions();
+        if (strcmp(before, after) != 0)
+            fail_msg("%s changes the definitions from %s to %s", c->name, before, after);
+        free(before);
+        free(after);
+        scene_close();
     }
-    export_definitions(&after);
-    assert_string_equal(before, after);
-    free(before);
-    free(after);
+}
+
+/* Returns true if the line starts with `request`, in which {NAME} stands for one segment of a path. */
+static bool is_request(const char *line, const char *request)
+{
+    for (; *request != '\0'; request++) {
+        if (*request == '{') {
+            request = strchr(request, '}');
+            line += strcspn(line, "/ ");
+        } else if (*line++ != *request) {
+            return false;
+        }
+    }
+    return *line == ' ' || *line == '\0';
+}
+
+static void assert_has_row(enum interface interface, const char *request)
+{
+    bool is_covered = false;
+    FOR_EACH_ROW(d)
+    is_covered |= d->interface == interface && is_request(d->declare, request);
+    for (size_t i = 0; i < COUNT_OF(other_requests); i++)
+        is_covered |= strcmp(other_requests[i], request) == 0;
+    if (!is_covered)
+        fail_msg("%s needs a row in declarations.h", request);
+}
+
+static bool sounds_like_a_declaration(const char *name)
+{
+    static const char *const verbs[] = {"create", "alter", "incrementalAlter", "set", "tag", "subscribe"};
+    for (size_t i = 0; i < COUNT_OF(verbs); i++)
+        if (strncasecmp(name, verbs[i], strlen(verbs[i])) == 0)
+            return true;
+    return false;
+}
+
+static void test_every_declaring_request_has_a_row(void **state)
+{
+    const struct api_operation *o;
+    (void)state;
+    for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++)
+        if (o->path != NULL && (strcmp(o->method, "PUT") == 0 || sounds_like_a_declaration(o->id)))
+            assert_has_row(API, o->id);
+    for (size_t i = 0; (o = management_dialect.operation_at(i)) != NULL; i++)
+        if (strcmp(o->method, "PUT") == 0)
+            assert_has_row(HTTP, text("PUT %s", o->path));
+    for (size_t i = 0; i < kafka_api_count(); i++)
+        if (sounds_like_a_declaration(kafka_api_at(i)->name))
+            assert_has_row(KAFKA, kafka_api_at(i)->name);
+    for (const struct sqs_service *const *s = sqs_services; *s != NULL; s++)
+        for (const struct sqs_action *const *a = (*s)->actions; *a != NULL; a++)
+            if (sounds_like_a_declaration((*a)->name))
+                assert_has_row(*s == &sqs_service ? SQS : SNS, (*a)->name);
 }
 
 static void test_every_known_argument_has_a_row(void **state)
@@ -120,12 +296,14 @@ static void test_every_known_argument_has_a_row(void **state)
         char quoted[64];
         bool is_covered = false;
         snprintf(quoted, sizeof quoted, "'%s'", amqp_queue_argument(i));
-        for (size_t row = 0; row < COUNT_OF(declarations); row++)
-            is_covered |= strstr(declarations[row].body, quoted) != NULL;
+        FOR_EACH_ROW(d)
+        is_covered |= strstr(d->declare, quoted) != NULL;
         if (!is_covered)
-            fail_msg("%s needs a row in `declarations`", quoted);
+            fail_msg("%s needs a row in declarations.h", quoted);
     }
 }
+
+/* ---- hints and missing features ---- */
 
 static void test_hints_of_an_amqp_client_read_back_but_are_not_compared(void **state)
 {
@@ -161,6 +339,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_declaration_reads_back_and_can_be_repeated),
+        cmocka_unit_test(test_every_creator_can_repeat_its_declaration),
+        cmocka_unit_test(test_every_declaring_request_has_a_row),
         cmocka_unit_test(test_every_known_argument_has_a_row),
         TEST(test_hints_of_an_amqp_client_read_back_but_are_not_compared),
         TEST(test_management_lists_of_missing_features_are_empty),
