@@ -13,7 +13,7 @@ HELP_LINES_MAX = 28
 COMMON_OPTIONS_MAX = 8
 RESERVED_LETTERS = {"b": "bootstrap", "c": "config", "g": "group", "n": "count", "r": "replicas", "t": "topic", "y": "yes"}
 # Options of other programs, placeholders, and the labels of key derivations.
-OTHER_OPTIONS = {"argv0", "entity-default", "inhibit-cache", "library-path", "list", "name", "run-pipe-steps", "throttle"}
+OTHER_OPTIONS = {"argv0", "describe", "entity-default", "entity-type", "inhibit-cache", "library-path", "list", "name", "run-pipe-steps", "throttle"}
 OTHER_PHRASES = "flotilla and ", "flotilla archive object", "flotilla key id"
 OTHER_PHRASES += tuple(re.findall(r'"(flotilla [a-z-]+)"', (ROOT / "node/base/file_format.c").read_text()))  # Magic strings.
 OPTION = r"(?<![\w=-])--([a-z][a-z0-9-]*[a-z0-9])(?![\w%*-])"
