@@ -31,7 +31,7 @@ struct fetch_partition {
     struct partition_id id;
     int32_t expected_epoch; /* A negative value accepts any leader epoch. */
     int64_t offset;
-    size_t max_bytes; /* Must be at least 1. */
+    size_t max_bytes;    /* Must be at least 1. */
     int64_t stop_offset; /* If not 0, the read that reaches this offset is the last one. */
 
     /* Results. A partition with records has no error. */
@@ -87,7 +87,7 @@ struct fetch_call {
     size_t min_bytes;
     uint64_t max_wait_ms;
     struct isolation isolation;
-    bool is_kafka_client;    /* Such a client receives the records of __consumer_offsets in Kafka's format. */
+    bool is_kafka_client; /* Such a client receives the records of __consumer_offsets in Kafka's format. */
     /* A partition's result never consists of batches without records. Only `next_offset` passes them. */
     bool omits_empty_batches;
     struct client_rack rack; /* See read_replica.h. The name must stay valid until the callback. */
@@ -98,6 +98,8 @@ struct fetch_call {
     struct slice *chunks;
     unsigned chunk_count;
     uint32_t throttle_ms; /* Time for which the fetch quota forbids another fetch on this connection. */
+    /* A limit of the node on size or time, not one of the caller, left a partition without its records. */
+    bool is_cut;
 
     /* Private. */
     struct fetch_op *op;

@@ -314,6 +314,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (item_capacity(item) > 0 && result_capacity(f, f->size_bytes) > 0)
         return false;
     f->passed_remote += item->partition->size_bytes == 0 && partition_is_remote(partition, offset);
+    f->call->is_cut |= item->partition->size_bytes == 0 && !exceeds_caller_limits(item, item_capacity(item));
     f->full = true;
     return true;
 }
@@ -445,7 +446,7 @@ void fetch_pass_start(struct fetch_op *f)
 {
     f->failed = false;
     f->is_withheld = f->awaits_access = false;
-    f->full = false;
+    f->full = f->call->is_cut = false;
     f->loading = f->passed_remote = 0;
     f->bucket_failed = f->bucket_responded = false;
     f->discarded_bytes = 0;

@@ -30,6 +30,7 @@ struct kafka_connection {
     bool is_librdkafka;         /* ApiVersions has named librdkafka or a known binding. */
     bool may_be_librdkafka;     /* It has named software that is not known to be something else. */
     bool produces_without_acks; /* A Produce request with acks=0 has arrived. */
+    bool fetch_was_cut;         /* A limit of the node kept a partition out of the last Fetch response. */
     bool advancing;
     struct refresh_client refresh;
     struct env_task later;

@@ -112,7 +112,9 @@ static void on_fetched(struct fetch_call *call, int status)
         kafka_finish_silently(r);
         return;
     }
-    kafka_connection_mute(kafka_connection_of(r->connection), call->throttle_ms);
+    struct kafka_connection *c = kafka_connection_of(r->connection);
+    kafka_connection_mute(c, call->throttle_ms);
+    c->fetch_was_cut = call->is_cut;
     fetch->response.throttle_time_ms = (int32_t)call->throttle_ms;
     /* The list does not use the arena, whose limit must not fail a fetch that has its records. */
     size_t aborted_count = count_aborted(call);
@@ -183,6 +185,25 @@ static unsigned count_partitions(const struct kafka_fetch_request *m)
     for (int32_t i = 0; i < m->topics.count; i++)
         count += (unsigned)m->topics.items[i].partitions.count;
     return count;
+}
+
+/* Shuffles the items of a message's array (Fisher and Yates). */
+#define SHUFFLE(env, array)                                                                                  \
+    for (int32_t left = (array).count; left > 1; left--) {                                                   \
+        __typeof__((array).items) drawn = &(array).items[env_random(env) % (uint64_t)left];                  \
+        const __typeof__(*drawn) item = *drawn;                                                              \
+        *drawn = (array).items[left - 1];                                                                    \
+        (array).items[left - 1] = item;                                                                      \
+    }
+
+/* Without a session, it is the client that must rotate its partitions, and one whose limits hold all of them
+ * has no reason to. The node's lower limits would then starve the last ones. The order is random because a
+ * rotation could cancel out that of another client. */
+static void shuffle_partitions(struct env *env, struct kafka_fetch_request *m)
+{
+    SHUFFLE(env, m->topics);
+    for (int32_t i = 0; i < m->topics.count; i++)
+        SHUFFLE(env, m->topics.items[i].partitions);
 }
 
 static void start_fetch(struct request *r, const struct kafka_fetch_request *m,
@@ -285,6 +306,8 @@ void kafka_fetch(struct request *r)
     } else if (session != NULL && !expand_request(r, session, &full)) {
         kafka_reject_too_large(r);
     } else {
+        if (session == NULL && kafka_connection_of(r->connection)->fetch_was_cut)
+            shuffle_partitions(r->server->env, &full);
         start_fetch(r, &full, session);
     }
 }

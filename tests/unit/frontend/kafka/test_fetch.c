@@ -1,5 +1,6 @@
-/* Tests Kafka fetches of uncached records on a slow disk: after half a second the node responds with the
- * records that it has read so far. The clock is simulated. */
+/* Tests Kafka fetches that the node cuts short: at its limit on the size, and on a slow disk after half a
+ * second. The clock is simulated. */
+#include "node/service/data/fetch.h"
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
@@ -88,6 +89,8 @@ static unsigned fetch_from(unsigned first, int32_t min_bytes)
     request.min_bytes = min_bytes;
     request.max_bytes = 8 << 20;
     request.max_wait_ms = 10000;
+    kafka_client_close(&client); /* Only the first fetch of a connection is sure to keep its order. */
+    kafka_client_open(&client, cluster.env, node_kafka_port(cluster.nodes[0]));
     kafka_client_call(&client, KAFKA_API_FETCH, 11, &request, &response);
     for (int32_t i = 0; i < response.responses.count; i++) {
         const struct kafka_fetch_response_partition *result =
@@ -130,9 +133,51 @@ static void test_fetch_waits_for_first_records_even_when_disk_is_very_slow(void 
     assert_in_range(n, 1, TOPICS - 1);
 }
 
+enum { BACKLOGS = 8, BACKLOG_BYTES = 1000 * 1000 };
+
+/* Fetches the same partitions in the same order, without a session. Returns a bit for each with records. */
+static unsigned fetch_backlogs(int32_t max_bytes)
+{
+    struct kafka_fetch_request_topic topics[BACKLOGS];
+    struct kafka_fetch_request_partition p = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+    struct kafka_fetch_response response;
+    unsigned served = 0;
+    p.fetch_offset = 2;
+    p.partition_max_bytes = 1 << 20;
+    for (unsigned i = 0; i < BACKLOGS; i++)
+        topics[i] = (struct kafka_fetch_request_topic){kafka_string_of(names[i]), .partitions = {&p, 1}};
+    SET_ITEMS(request.topics, topics, BACKLOGS);
+    request.max_bytes = max_bytes;
+    kafka_client_call(&client, KAFKA_API_FETCH, 11, &request, &response);
+    assert_int_equal(response.responses.count, BACKLOGS);
+    for (unsigned i = 0; i < BACKLOGS; i++) {
+        const struct kafka_fetch_response_topic *t = &response.responses.items[i];
+        for (unsigned k = 0; k < BACKLOGS; k++)
+            served |= (unsigned)(kafka_string_is(t->topic, names[k]) && t->partitions.items->records.size > 0)
+                      << k;
+    }
+    return served;
+}
+
+static void test_size_limit_of_node_starves_no_partition(void **state)
+{
+    (void)state;
+    assert_true(BACKLOGS * BACKLOG_BYTES > FETCH_MAX_BYTES);
+    for (unsigned i = 0; i < BACKLOGS; i++)
+        produce_bytes(names[i], BACKLOG_BYTES);
+    for (unsigned i = 0; i < 5; i++) /* At the client's own limit, its order decides (KIP-74). */
+        assert_int_equal(fetch_backlogs(2 << 20), 0x3);
+    unsigned served = 0;
+    for (unsigned i = 0; i < 20; i++)
+        served |= fetch_backlogs(10 << 20);
+    assert_int_equal(served, (1 << BACKLOGS) - 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_size_limit_of_node_starves_no_partition, setup, teardown),
         cmocka_unit_test_setup_teardown(test_fetch_returns_partial_results_when_disk_is_slow, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_fetch_waits_for_first_records_even_when_disk_is_very_slow, setup,
