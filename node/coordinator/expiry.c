@@ -14,6 +14,7 @@ struct expiry {
     struct group_coordinator *coordinator;
     struct group_records records;
     const char *group;
+    int64_t now_ms;
     int64_t unused_before_ms; /* Unused offsets that were committed before this time expire. */
     /* Cutoff for offsets of unknown topics; INT64_MIN while the topic list is unavailable. */
     int64_t orphan_before_ms;
@@ -41,10 +42,16 @@ static bool is_unsubscribed(struct expiry *x, const struct offsets_entry *entry)
            !coordinator_is_subscribed(x->coordinator, &x->subscriptions.topics, entry->topic_id);
 }
 
+static bool is_old(const struct expiry *x, const struct offsets_entry *entry)
+{
+    return entry->commit_time_ms < x->unused_before_ms &&
+           (uint64_t)(x->now_ms - entry->commit_time_ms) >= entry->retention_ms;
+}
+
 static void expire_entry(void *data, const struct offsets_entry *entry)
 {
     struct expiry *x = data;
-    bool unused = entry->commit_time_ms < x->unused_before_ms && (!x->in_use || is_unsubscribed(x, entry));
+    bool unused = is_old(x, entry) && (!x->in_use || is_unsubscribed(x, entry));
     /* The tombstone would also delete the offset that an open transaction has committed. */
     bool expired =
         (unused || is_orphan(x, entry)) &&
@@ -117,6 +124,7 @@ void coordinator_expire(struct group_coordinator *c)
     uint64_t version;
     const struct expiry pass = {
         .coordinator = c,
+        .now_ms = now_ms,
         .unused_before_ms = now_ms - unused_age_ms,
         .orphan_before_ms = o->topics(o->data, &version) != NULL ? now_ms - orphan_age_ms : INT64_MIN,
     };

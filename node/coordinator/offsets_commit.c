@@ -120,6 +120,7 @@ static void add_record(struct offsets_commit_req *req, const char *group, const 
         value.offset = stored.offset;
     value.leader_epoch = commit->leader_epoch;
     value.commit_time_ms = now_ms;
+    value.retention_ms = commit->retention_ms;
     value.metadata = (ProtobufCBinaryData){commit->metadata_size, (uint8_t *)(uintptr_t)commit->metadata};
     value.creator = req->creator;
     group_records_add(&req->records, &key, &value.base);

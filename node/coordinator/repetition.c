@@ -92,6 +92,7 @@ static void repeat_offset(void *data, const struct offsets_entry *entry)
     value.leader_epoch = entry->leader_epoch;
     value.metadata = (ProtobufCBinaryData){entry->metadata_size, (uint8_t *)(uintptr_t)entry->metadata};
     value.commit_time_ms = entry->commit_time_ms;
+    value.retention_ms = entry->retention_ms;
     group_records_add(&r->records, &key, &value.base);
     write_records(r, STEP_BYTES);
 }

@@ -22,6 +22,7 @@ struct entry {
     int32_t leader_epoch;
     int64_t offset;
     int64_t commit_time_ms;
+    uint64_t retention_ms;
     char *metadata; /* NULL if the metadata is empty. */
     size_t metadata_size;
     UT_hash_handle hh;
@@ -162,6 +163,7 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
     entry->offset = value->offset;
     entry->leader_epoch = value->leader_epoch;
     entry->commit_time_ms = value->commit_time_ms;
+    entry->retention_ms = value->retention_ms;
     t->bytes -= texts_length(group, entry);
     group->metadata_bytes += value->metadata.len - entry->metadata_size;
     set_metadata(entry, value->metadata);
@@ -179,6 +181,7 @@ static struct offsets_entry view_of(const struct entry *entry)
         .metadata = entry->metadata != NULL ? entry->metadata : "",
         .metadata_size = entry->metadata_size,
         .commit_time_ms = entry->commit_time_ms,
+        .retention_ms = entry->retention_ms,
     };
 }
 
@@ -309,7 +312,7 @@ static void pack_entry(struct bytes *out, const char *group, size_t group_size, 
     size_t key = bytes_length(group_size) + bytes_length(TOPIC_ID_SIZE) + number_length(e->key.partition);
     size_t value = number_length((uint64_t)e->offset) + number_length(sign_extended(e->leader_epoch)) +
                    bytes_length(e->metadata_size) + number_length((uint64_t)e->commit_time_ms) +
-                   number_length(creator);
+                   number_length(creator) + number_length(e->retention_ms);
     size_t entry = bytes_length(key) + 1 + varint_length(value) + value;
     unsigned char *at = bytes_extend(out, bytes_length(entry));
     at = put_length(at, 1, entry);
@@ -322,7 +325,8 @@ static void pack_entry(struct bytes *out, const char *group, size_t group_size, 
     at = put_number(at, 2, sign_extended(e->leader_epoch));
     at = put_bytes(at, 3, e->metadata, e->metadata_size);
     at = put_number(at, 4, (uint64_t)e->commit_time_ms);
-    put_number(at, 5, creator);
+    at = put_number(at, 5, creator);
+    put_number(at, 6, e->retention_ms);
 }
 
 void offsets_table_pack(const struct offsets_table *t, struct bytes *out)

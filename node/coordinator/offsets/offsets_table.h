@@ -28,6 +28,7 @@ struct offsets_entry {
     const char *metadata; /* Never NULL, and not zero-terminated. */
     size_t metadata_size;
     int64_t commit_time_ms;
+    uint64_t retention_ms; /* As in struct offset_commit. */
 };
 /* Looks up one offset. Returns false if none is committed. */
 bool offsets_table_find(const struct offsets_table *t, const char *group, const uint8_t *topic_id,

@@ -97,7 +97,7 @@ static void test_snapshot_with_random_entries_matches_protobuf(void **state)
     offsets_table_destroy(t);
 }
 
-static void test_snapshot_keeps_first_creator_of_group(void **state)
+static void test_snapshot_keeps_retention_and_first_creator_of_group(void **state)
 {
     struct offsets_table *t = offsets_table_create();
     uint8_t topic_id[TOPIC_ID_SIZE] = {0};
@@ -107,6 +107,7 @@ static void test_snapshot_keeps_first_creator_of_group(void **state)
     struct bytes packed = {0};
     (void)state;
     key.topic_id = (ProtobufCBinaryData){sizeof(topic_id), topic_id};
+    value.retention_ms = 1234;
     for (key.partition = 0; key.partition < 3; key.partition++) {
         value.creator = user_tag(users[key.partition]);
         assert_int_equal(offsets_table_set(t, &key, &value), 0);
@@ -115,6 +116,9 @@ static void test_snapshot_keeps_first_creator_of_group(void **state)
     offsets_table_pack(t, &packed);
     Flotilla__OffsetTable *table = flotilla__offset_table__unpack(NULL, packed.size, packed.data);
     assert_int_equal(offsets_table_unpack(t, table->entries, table->n_entries), 0);
+    struct offsets_entry entry;
+    assert_true(offsets_table_find(t, key.group, topic_id, 0, &entry));
+    assert_int_equal(entry.retention_ms, value.retention_ms);
     assert_int_equal(offsets_table_group_creator(t, key.group), user_tag("alice"));
     assert_int_equal(user_tag("alice"), 0xefa57f29471b); /* Records store it, so it must never change. */
     flotilla__offset_table__free_unpacked(table, NULL);
@@ -127,7 +131,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_snapshot_with_extreme_values_matches_protobuf),
         cmocka_unit_test(test_snapshot_with_random_entries_matches_protobuf),
-        cmocka_unit_test(test_snapshot_keeps_first_creator_of_group),
+        cmocka_unit_test(test_snapshot_keeps_retention_and_first_creator_of_group),
     };
     return cmocka_run_group_tests_name("coordinator/offsets_table", tests, NULL, NULL);
 }

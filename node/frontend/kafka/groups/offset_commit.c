@@ -6,9 +6,13 @@
 #include "node/frontend/kafka/metadata/lookup.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <string.h>
 
 enum { OLDEST_WITH_ABORTABLE = 4, OLDEST_THAT_ADDS_PARTITION = 5 }; /* Of TxnOffsetCommit (KIP-890). */
+
+/* About 139 years. A larger number would not fit into the size that the table allows for an entry. */
+#define RETENTION_MAX_MS ((UINT64_C(1) << 42) - 1)
 
 struct commit_call {
     struct group_commit_req req;
@@ -16,6 +20,7 @@ struct commit_call {
     struct classic_member_ref member;
     struct offset_results results;
     struct offset_commit *commits; /* Allocated in the arena. */
+    uint64_t retention_ms;
 };
 
 static size_t count_partitions(const struct kafka_offset_commit_request *m)
@@ -96,7 +101,8 @@ static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
                                      .offset = requested->committed_offset,
                                      .leader_epoch = requested->committed_leader_epoch,
                                      .metadata = metadata.data,
-                                     .metadata_size = metadata_size};
+                                     .metadata_size = metadata_size,
+                                     .retention_ms = call->retention_ms};
     memcpy(commit->topic_id, topic->id, TOPIC_ID_SIZE);
     return KAFKA_ERR_NONE;
 }
@@ -118,6 +124,8 @@ static void start_commit(struct request *r, const struct kafka_offset_commit_req
 {
     struct commit_call *call = kafka_group_call(r, sizeof(*call), m->group_id);
     call->request = r;
+    call->retention_ms =
+        m->retention_time_ms > 0 ? min_u64((uint64_t)m->retention_time_ms, RETENTION_MAX_MS) : 0;
     if (!prepare(call, m)) {
         kafka_reject_too_large(r);
         return;

@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
+#include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -429,6 +430,34 @@ static void test_empty_group_expires_after_retention(void **state)
     local_nodes_close(&cluster);
 }
 
+static int16_t commit_with_retention(struct kafka_client *c, int retention_ms)
+{
+    return kafka_response_first_error(
+        KAFKA_API_OFFSET_COMMIT,
+        kafka_client_call_text(c, KAFKA_API_OFFSET_COMMIT, 2,
+                               "group_id=weekly generation_id=-1 retention_time_ms=%d topics.name=orders "
+                               "topics.partitions.committed_offset=0",
+                               retention_ms));
+}
+
+static void test_offset_outlives_retention_if_its_commit_asks_for_longer(void **state)
+{
+    enum { SEED = 1, ASKED_MS = 10000 };
+    (void)state;
+    struct local_nodes cluster;
+    struct kafka_client c;
+    local_nodes_open_simulated(&cluster, SEED, 1, short_retention);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
+    kafka_client_ensure_topic(&c, "__consumer_offsets");
+    kafka_client_ensure_topic(&c, "orders");
+    const uint64_t start_ms = env_now_ms(cluster.env);
+    assert_int_equal(commit_with_retention(&c, ASKED_MS), KAFKA_ERR_NONE);
+    run_until(cluster.env, no_group_is_left, &c, 2 * ASKED_MS);
+    assert_true(env_now_ms(cluster.env) - start_ms >= ASKED_MS);
+    kafka_client_close(&c);
+    local_nodes_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -442,6 +471,7 @@ int main(void)
         cmocka_unit_test(test_join_group_with_long_protocol_type_is_rejected),
         cmocka_unit_test(test_leave_group_pipelined_behind_sync_group_succeeds),
         cmocka_unit_test(test_empty_group_expires_after_retention),
+        cmocka_unit_test(test_offset_outlives_retention_if_its_commit_asks_for_longer),
         cmocka_unit_test(test_native_describe_group_shows_kafka_assignments),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
