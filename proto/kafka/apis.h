@@ -45,6 +45,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DESCRIBE_LOG_DIRS, describe_log_dirs, "DescribeLogDirs", 35, 1, 4, 2)                                  \
     X(SASL_AUTHENTICATE, sasl_authenticate, "SaslAuthenticate", 36, 0, 2, 2)                                 \
     X(CREATE_PARTITIONS, create_partitions, "CreatePartitions", 37, 0, 3, 2)                                 \
+    X(DESCRIBE_TOKENS, describe_tokens, "DescribeDelegationToken", 41, 1, 3, 2)                              \
     X(DELETE_GROUPS, delete_groups, "DeleteGroups", 42, 0, 2, 2)                                             \
     X(ELECT_LEADERS, elect_leaders, "ElectLeaders", 43, 0, 2, 2)                                             \
     X(INCREMENTAL_ALTER_CONFIGS, incremental_alter_configs, "IncrementalAlterConfigs", 44, 0, 1, 1)          \
@@ -69,6 +70,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(SHARE_GROUP_DESCRIBE, share_describe, "ShareGroupDescribe", 77, 1, 1, 0)                               \
     X(SHARE_FETCH, share_fetch, "ShareFetch", 78, 1, 2, 0)                                                   \
     X(SHARE_ACKNOWLEDGE, share_acknowledge, "ShareAcknowledge", 79, 1, 2, 0)                                 \
+    X(STREAMS_GROUP_DESCRIBE, streams_describe, "StreamsGroupDescribe", 89, 0, 0, 0)                         \
     X(DESCRIBE_SHARE_OFFSETS, describe_share_offsets, "DescribeShareGroupOffsets", 90, 0, 1, 0)              \
     X(ALTER_SHARE_OFFSETS, alter_share_offsets, "AlterShareGroupOffsets", 91, 0, 0, 0)                       \
     X(DELETE_SHARE_OFFSETS, delete_share_offsets, "DeleteShareGroupOffsets", 92, 0, 0, 0)

@@ -95,6 +95,8 @@ public class MakeKafkaMessages {
 
     static Object value(Method setter, Type type, String name) throws Exception {
         Class<?> wanted = setter.getParameterTypes()[0];
+        if (type == Type.UINT16)
+            return (int) scalar(wanted, name) & 0xffff;
         if (!type.isArray())
             return wanted.getName().contains("Data$") ? struct(wanted, (Schema) type) : scalar(wanted, name);
         Type of = type.arrayElementType().get();

@@ -19,7 +19,8 @@ static const char *const omitted[REQUEST_TABLES] = {
         "DescribeUserScramCredentials AlterUserScramCredentials DescribeQuorum DescribeCluster "
         "UnregisterBroker DescribeTopicPartitions DescribeProducers DescribeTransactions ListTransactions "
         "WriteTxnMarkers ListGroups OffsetDelete ConsumerGroupDescribe ShareGroupDescribe "
-        "DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets",
+        "DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets "
+        "DescribeDelegationToken StreamsGroupDescribe",
     [TABLE_AMQP] = "connection.update-secret connection.blocked connection.unblocked basic.get-empty",
     [TABLE_QUEUE_ENGINE] = "leases_lost detached advisory active name_query",
 };

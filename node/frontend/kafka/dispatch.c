@@ -75,6 +75,8 @@ static const struct {
     [KAFKA_API_ALTER_CLIENT_QUOTAS] = {kafka_alter_client_quotas, METADATA_CURRENT},
     [KAFKA_API_DESCRIBE_USERS] = {kafka_describe_users, METADATA_LOADED},
     [KAFKA_API_ALTER_USERS] = {kafka_alter_users, METADATA_CURRENT},
+    [KAFKA_API_DESCRIBE_TOKENS] = {kafka_describe_tokens, METADATA_ANY},
+    [KAFKA_API_STREAMS_GROUP_DESCRIBE] = {kafka_streams_describe, METADATA_ANY},
 };
 
 bool kafka_is_supported(int16_t key)

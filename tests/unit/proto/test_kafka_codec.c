@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ROUNDS = 20, MAX_DEPTH = 5 };
+enum { ROUNDS = 20, MAX_DEPTH = 6 };
 
 /* ---- the table ---- */
 

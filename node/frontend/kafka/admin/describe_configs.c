@@ -62,6 +62,7 @@ static struct kafka_describe_configs_response_config *add(struct description *d,
     c->value = kafka_string_of(value);
     c->config_type = (int8_t)type;
     c->config_source = (int8_t)source;
+    c->documentation = kafka_string_null();
     return c;
 }
 
@@ -129,8 +130,7 @@ static void describe_topic(struct description *d)
     for (size_t i = 0; i < topic->settings.count; i++) {
         const char *name = topic->settings.names[i];
         if (label_key(name) != NULL && is_wanted(d, name))
-            add(d, name, topic->settings.values[i], CONFIG_TYPE_STRING, CONFIG_SOURCE_TOPIC)->documentation =
-                kafka_string_null();
+            add(d, name, topic->settings.values[i], CONFIG_TYPE_STRING, CONFIG_SOURCE_TOPIC);
     }
 }
 
@@ -205,10 +205,10 @@ static void describe_node(struct description *d, const struct node_config *confi
         add_setting(d, "broker.rack", CONFIG_TYPE_STRING, "%.*s", rack.size, rack.data);
     char text[ADDRESS_TEXT_SIZE];
     struct node_address address = kafka_node_address(d->request, config->node_id);
-    add_setting(d, "advertised.listeners", CONFIG_TYPE_STRING, "PLAINTEXT://%s",
+    add_setting(d, "advertised.listeners", CONFIG_TYPE_LIST, "PLAINTEXT://%s",
                 address_format(address.host, address.port, text));
     add_setting(d, "inter.broker.protocol.version", CONFIG_TYPE_STRING, KAFKA_RELEASE);
-    add_setting(d, "log.dirs", CONFIG_TYPE_STRING, "%s", config->data_dir);
+    add_setting(d, "log.dirs", CONFIG_TYPE_LIST, "%s", config->data_dir);
     add_setting(d, "delete.topic.enable", CONFIG_TYPE_BOOLEAN, "true");
     add_setting(d, "auto.leader.rebalance.enable", CONFIG_TYPE_BOOLEAN, "true");
     add_setting(d, "offsets.topic.num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->offsets_partitions);
@@ -255,14 +255,22 @@ static void describe(struct description *d)
 {
     d->result->resource_type = d->requested->resource_type;
     d->result->resource_name = d->requested->resource_name;
-    if (d->requested->resource_type == CONFIG_RESOURCE_TOPIC)
+    switch (d->requested->resource_type) {
+    case CONFIG_RESOURCE_TOPIC:
         describe_topic(d);
-    else if (d->requested->resource_type == CONFIG_RESOURCE_BROKER)
+        break;
+    case CONFIG_RESOURCE_BROKER:
         describe_broker(d);
-    else if (d->requested->resource_type == CONFIG_RESOURCE_GROUP)
+        break;
+    case CONFIG_RESOURCE_GROUP:
         describe_group(d);
-    else
+        break;
+    case CONFIG_RESOURCE_BROKER_LOGGER:
+    case CONFIG_RESOURCE_CLIENT_METRICS:
+        break; /* The list of settings is empty. */
+    default:
         reject(d, KAFKA_ERR_INVALID_REQUEST, "only topics, groups and brokers have settings");
+    }
 }
 
 void kafka_describe_configs(struct request *r)

@@ -20,5 +20,7 @@ void kafka_elect_leaders(struct request *r);
 void kafka_unregister_broker(struct request *r);
 void kafka_alter_reassignments(struct request *r);
 void kafka_list_reassignments(struct request *r);
+void kafka_describe_tokens(struct request *r);
+void kafka_streams_describe(struct request *r);
 
 #endif

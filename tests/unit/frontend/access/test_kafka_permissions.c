@@ -33,6 +33,8 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_SASL_HANDSHAKE, NULL, LOGIN_ONLY},
     {KAFKA_API_SASL_AUTHENTICATE, NULL, LOGIN_ONLY},
     {KAFKA_API_DESCRIBE_CLUSTER, "", LOGIN_ONLY},
+    {KAFKA_API_DESCRIBE_TOKENS, "owners=null", LOGIN_ONLY},
+    {KAFKA_API_STREAMS_GROUP_DESCRIBE, "group_ids=$GROUP", LOGIN_ONLY, .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
     {KAFKA_API_METADATA, "topics.name=$TOPIC", {TOPIC(DESCRIBE)}},
     {KAFKA_API_METADATA, "topics.topic_id=$ID", {TOPIC(DESCRIBE)}, .since = 12},
     {KAFKA_API_METADATA, "topics=null", {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},

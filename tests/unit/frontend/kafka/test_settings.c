@@ -27,6 +27,15 @@ describe_configs(struct kafka_node *n, int16_t version, int8_t type, const char 
     return response.results.items[0];
 }
 
+static void test_loggers_and_client_metrics_have_no_settings(void **state)
+{
+    for (int8_t type = 8; type <= 16; type += 8) {
+        struct kafka_describe_configs_response_result result = describe_configs(*state, 4, type, "1", NULL);
+        assert_int_equal(result.error_code, KAFKA_ERR_NONE);
+        assert_int_equal(result.configs.count, 0);
+    }
+}
+
 static void assert_setting(struct kafka_node *n, const char *topic, const char *name, const char *value,
                            int8_t source)
 {
@@ -299,6 +308,7 @@ static void test_creation_defaults_override_node_settings(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_loggers_and_client_metrics_have_no_settings),
         cmocka_unit_test(test_incremental_alter_configs_changes_only_listed_settings),
         cmocka_unit_test(test_ignored_kafka_settings_are_validated_and_can_be_read_back),
         cmocka_unit_test(test_list_valued_settings_support_append_and_subtract),

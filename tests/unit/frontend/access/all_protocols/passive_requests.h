@@ -64,6 +64,7 @@ static const char *const passive_requests[] = {
     "kafka: DescribeTransactions, ListTransactions, ConsumerGroupHeartbeat, ConsumerGroupDescribe",
     "kafka: ListConfigResources, DescribeTopicPartitions, ShareGroupHeartbeat, ShareGroupDescribe",
     "kafka: ShareAcknowledge, DescribeShareGroupOffsets, AlterShareGroupOffsets, DeleteShareGroupOffsets",
+    "kafka: DescribeDelegationToken, StreamsGroupDescribe",
     "management: GET /overview, GET /nodes, GET /nodes/{node}, GET /cluster-name, PUT /cluster-name",
     "management: GET /whoami, GET /feature-flags, PUT /feature-flags/{feature}/enable",
     "management: GET /deprecated-features, GET /deprecated-features/used, GET /extensions",
