@@ -694,6 +694,7 @@ client_test(compat/nats_python_suite_one_node compat/nats/python_suite/run --one
 client_test(compat/nats_server compat/nats/run --cluster nats-server --cluster one-nats-server)
 test(compat/pulsar_go_suite LONG ALONE NEEDS ${PROGRAMS} COMMAND compat/pulsar/go_suite/run --build ${BUILD})
 client_test(compat/pulsar_server compat/pulsar/run --cluster pulsar)
+test(compat/sarama_suite LONG ALONE NEEDS ${PROGRAMS} COMMAND compat/sarama_suite/run --build ${BUILD})
 client_test(compat/stomp compat/stomp/run)
 client_test(compat/stomp_activemq compat/stomp/run --cluster activemq)
 client_test(compat/sqs_moto compat/sqs/moto_suite/run)

@@ -4,6 +4,7 @@ An installer is a function without arguments. It returns the installed version, 
 import fcntl
 import functools
 import glob
+import json
 import os
 import re
 import shutil
@@ -93,6 +94,14 @@ def go(module, version="latest", directory="go", sources="go"):
         shell(["go", "build", "-o", "compat", "."], cwd=workdir)
         return shell(["go", "list", "-m", "-f", "{{.Version}}", module], cwd=workdir).strip()
     return install
+
+
+def copy_go_module(module, version, directory):
+    """Downloads a module, and makes a copy in which its tests can be adapted."""
+    needs("go", "golang-go")
+    shell(["go", "mod", "download", module + "@" + version], cwd=CACHE)
+    original = json.loads(shell(["go", "mod", "download", "-json", module + "@" + version], cwd=CACHE))["Dir"]
+    shell(["cp", "-rT", "--no-preserve=mode", original, str(directory)])
 
 
 def go_program(package, path):
