@@ -1,17 +1,19 @@
-"""Compares observations, and reads the table of intended differences in docs/internals/kafka-differences.md."""
+"""Compares observations, and reads the tables of intended differences in docs/internals/kafka-differences.md."""
 import re
+from pathlib import Path
 from typing import NamedTuple
 
 from lockstep.exemptions import Exemption, Messages, differing, is_published
 
-TABLE_BEGIN, TABLE_END = "<!-- differences:begin -->", "<!-- differences:end -->"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "internals" / "kafka-differences.md"
 VALUE_WIDTH = 40
+ABSENT = "absent"
 # The checks in which other records arrive, and the sentence that the page must have for each. See KnownDifference.
 KNOWN = {("Fetch", "partition named twice"): "A request that names a partition twice stores or returns records for both entries."}
 
 
 class Difference(NamedTuple):
-    """The parts of both brokers' results that differ in one check."""
+    """The errors, or one field, in which the brokers differ in one check."""
     api: str
     check: str
     kafka: str
@@ -64,7 +66,7 @@ def _differing_fields(name, a, b):
     """Yields a pair of "field=value" texts for each field that differs."""
     if isinstance(a, dict) and isinstance(b, dict):
         for key in a | b:
-            yield from _differing_fields(key, a.get(key), b.get(key))
+            yield from _differing_fields(key, a.get(key, ABSENT), b.get(key, ABSENT))
     elif isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
         for x, y in zip(a, b):
             yield from _differing_fields(name, x, y)
@@ -73,15 +75,14 @@ def _differing_fields(name, a, b):
 
 
 def compare(api, check, kafka, flotilla, error_names):
-    """Returns a Difference, or None. If the errors differ, the other fields follow from that and are left out."""
+    """Returns a Difference for each field. If the errors differ, the other fields follow from that and are left out."""
     if kafka == flotilla:
-        return None
+        return []
     outcomes = _outcome(kafka, error_names), _outcome(flotilla, error_names)
     if outcomes[0] != outcomes[1]:
-        return Difference(api, check, *outcomes)
-    pairs = dict.fromkeys(_differing_fields("value", kafka, flotilla))
+        return [Difference(api, check, *outcomes)]
     records = tuple(() if (api, check) in KNOWN else tuple(_records(side)) for side in (kafka, flotilla))
-    return Difference(api, check, *(", ".join(side) for side in zip(*pairs)), records)
+    return [Difference(api, check, *pair, records) for pair in dict.fromkeys(_differing_fields("value", kafka, flotilla))]
 
 
 class Intended(NamedTuple):
@@ -99,17 +100,26 @@ class Intended(NamedTuple):
                    for pattern, text in zip(self[:4], difference))
 
 
-def read_intended(page):
-    """Returns the entries of the table. A row expands to each combination of its APIs and its checks."""
-    table = page.read_text().split(TABLE_BEGIN)[1].split(TABLE_END)[0]
+def _read_table(name):
+    """Returns the cells of each row. All must be filled, and the last one is the reason."""
+    table = PAGE.read_text().split(f"<!-- {name}:begin -->")[1].split(f"<!-- {name}:end -->")[0]
+    header, _, *rows = ([cell.strip().replace("`", "") for cell in row.strip("|").split("|")] for row in table.strip().splitlines())
+    for cells in rows:
+        if len(cells) != len(header) or not all(cells):
+            raise ValueError(f"{PAGE}: this row needs a text for each of {header}: {cells}")
+    return rows
+
+
+def read_loose_fields():
+    """Returns the fields of which the test compares only whether they are set."""
+    return {name for names, _ in _read_table("fields") for name in names.split(", ")}
+
+
+def read_intended():
+    """Returns the intended differences. A row expands to each combination of its APIs, its checks and its fields."""
     for notice in KNOWN.values():
-        if not is_published(notice, page):
-            raise ValueError(f"{page} must state: {notice}")
-    entries = []
-    for row in table.strip().splitlines()[2:]:
-        cells = [cell.strip().replace("`", "") for cell in row.strip().strip("|").split("|")]
-        if len(cells) != 6 or not all(cells):
-            raise ValueError(f"{page}: a difference needs an API, a check, both results, their effect and a reason: {row}")
-        apis, checks, kafka, flotilla, notice, _ = cells
-        entries += [Intended(api, check, kafka, flotilla, notice) for api in apis.split(", ") for check in checks.split("; ")]
-    return entries
+        if not is_published(notice, PAGE):
+            raise ValueError(f"{PAGE} must state: {notice}")
+    return [Intended(api, check, *results, notice) for apis, checks, kafka, flotilla, notice, _ in _read_table("differences")
+            for api in apis.split(", ") for check in checks.split("; ")
+            for results in zip(kafka.split("; "), flotilla.split("; "), strict=True)]

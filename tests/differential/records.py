@@ -112,7 +112,7 @@ def _decode_batch(data, origin):
     base_offset -= origin
     if crc != crc32c(data[PREFIX.size:]):
         raise ValueError(f"the batch at offset {base_offset} has a wrong checksum")
-    attributes, _, timestamp, max_timestamp, _, epoch, sequence, count = HEADER.unpack_from(data, PREFIX.size)
+    attributes, last_delta, timestamp, max_timestamp, _, epoch, sequence, count = HEADER.unpack_from(data, PREFIX.size)
     if attributes & LOG_APPEND_TIME:
         timestamp = max_timestamp = None
     codec = list(CODECS)[attributes & CODEC_MASK]
@@ -123,7 +123,7 @@ def _decode_batch(data, origin):
         return {"offset": base_offset, "producer_epoch": epoch, "sequence": sequence, "attributes": attributes,
                 "marker": marker.get("key"), "headers": [key for key, _ in marker.get("headers", [])]}
     return {"offset": base_offset, "codec": codec, "max_timestamp": max_timestamp, "producer_epoch": epoch,
-            "sequence": sequence, "attributes": attributes & ~CODEC_MASK,
+            "sequence": sequence, "attributes": attributes & ~CODEC_MASK, "last_offset_delta": last_delta,
             "batch": [_decode_record(io.BytesIO(_read_varbytes(stream)), base_offset, timestamp) for _ in range(count)]}
 
 

@@ -7,6 +7,7 @@ import re
 import time
 import uuid
 
+import differences
 import records
 from brokers import HOST
 from wire import NO_TOPIC_ID, Connection
@@ -20,12 +21,9 @@ CLOSED = "closes the connection"
 METADATA_WRITES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs",
                    "CreateAcls", "DeleteAcls", "AlterClientQuotas", "AlterUserScramCredentials"}
 
-# Clients cannot act on these fields, or their values depend on timing.
-IGNORED_FIELDS = {"error_message", "acknowledge_error_message", "record_errors", "throttle_time_ms", "documentation"}
-# Each broker chooses these numbers itself. Only the sign is compared; negative values mean "none".
-BROKER_CHOSEN_NUMBERS = {"leader_epoch", "producer_id", "port", "log_append_time_ms", "partition_size", "total_bytes",
-                         "usable_bytes", "coordinator_epoch", "transaction_start_time_ms"}
-BROKER_CHOSEN_TEXTS = {"cluster_id", "log_dir"}
+LOOSE_FIELDS = differences.read_loose_fields()
+# Each error text, and the code that it explains. Its words are the broker's own, but some clients take any text for a failure.
+ERROR_TEXTS = {"error_message": "error_code", "acknowledge_error_message": "acknowledge_error_code"}
 # The protocol does not define the order of array elements, so arrays are sorted by these fields.
 SORT_FIELDS = ("resource_type", "resource_name", "group_id", "key", "name", "topic", "topic_id", "member_id", "index",
                "partition", "partition_id", "partition_index", "offset", "pattern_type", "principal", "host",
@@ -131,15 +129,18 @@ class Session:
     def _normalize(self, field, value):
         """Removes values that legitimately differ between any two brokers, such as generated ids."""
         if isinstance(value, dict):
-            return {name: self._normalize(name, item) for name, item in value.items() if name not in IGNORED_FIELDS}
+            return {name: self._normalize(name, item) for name, item in value.items()
+                    if not (name in ERROR_TEXTS and value.get(ERROR_TEXTS[name]))}
         if isinstance(value, list):
-            is_unordered = value and isinstance(value[0], dict)
+            is_unordered = value and isinstance(value[0], dict) and field != "synonyms"
             return [self._normalize(field, item) for item in (sorted(value, key=self._order) if is_unordered else value)]
         if field == "aborted_transactions":
             return value or []  # Kafka itself uses both null and the empty list.
         if field == "records":
             return records.decode_batches(value or b"")
-        if field in BROKER_CHOSEN_NUMBERS and value >= 0 or field in BROKER_CHOSEN_TEXTS and value:
+        if field in ERROR_TEXTS:
+            return value or None  # Kafka itself uses both null and the empty text.
+        if field in LOOSE_FIELDS and (value >= 0 if isinstance(value, int) else value):
             return "set"
         if isinstance(value, uuid.UUID):
             return "none" if value == NO_TOPIC_ID else "set"

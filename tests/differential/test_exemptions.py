@@ -30,7 +30,11 @@ class Exemptions(unittest.TestCase):
     def test_row_of_kafka_table_covers_no_records(self):
         for field, is_covered in ("timestamp", True), ("value", False), ("offset", False):
             responses = [{"records": [{"batch": [{field: value}]}]} for value in (1, 2)]
-            self.assertEqual(differences.Intended(*"*****").covers(differences.compare("Fetch", "x", *responses, {})), is_covered)
+            self.assertEqual(differences.Intended(*"*****").covers(*differences.compare("Fetch", "x", *responses, {})), is_covered)
+
+    def test_row_of_kafka_table_covers_only_its_field(self):
+        found = differences.compare("Fetch", "x", {"a": 1, "b": 1}, {"a": 2, "b": 2}, {})
+        self.assertEqual([differences.Intended("*", "*", "a=*", "a=*", "Nothing").covers(d) for d in found], [True, False])
 
 
 class Scripted(BaseSession):

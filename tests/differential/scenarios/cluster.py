@@ -8,12 +8,25 @@ SOFTWARE = {"client_software_name": "differential", "client_software_version": "
 
 
 def error_only(response):
+    """For checks of the request's header and names. supported_apis compares the rest of the response."""
     return {"error_code": response["error_code"]}
 
 
 @scenario("ApiVersions")
+def supported_apis(s):
+    response = s.call(s.api, SOFTWARE)
+    names = {schema.api_key: name.removesuffix("Request") for name, schema in s.broker.schemas.items() if name.endswith("Request")}
+    ranges = {api["api_key"]: {"min": api["min_version"], "max": api["max_version"]} for api in response.pop("api_keys")}
+    for key, name in names.items():
+        s.observe(name, ranges.get(key, "not advertised"))
+    for field in "supported_features", "finalized_features":
+        for feature in response.pop(field, []):
+            s.observe(f"{field} {feature['name']}", feature)
+    s.observe("other fields", response)
+
+
+@scenario("ApiVersions")
 def api_versions(s):
-    s.check("valid", SOFTWARE, view=error_only)
     for label, client_id in {"null": None, "empty": "", "with a zero byte": "a\0b", "not UTF-8": "\udcff",
                              "of 32767 bytes": "c" * 32767}.items():
         s.check(f"client id {label}", SOFTWARE, client_id=client_id, view=error_only)
@@ -124,7 +137,7 @@ def describe_log_dirs(s):
     check("no partitions", topic.name)
     check("unknown topic", s.name("unknown"), 0)
     s.check("empty topic list", {"topics": []})
-    s.check("all topics", {"topics": None}, view=lambda r: own_topics(s)(r["results"][0]))
+    s.check("all topics", {"topics": None}, view=lambda r: r | {"results": list(map(own_topics(s), r["results"]))})
 
 
 @scenario("AlterPartitionReassignments")
@@ -173,19 +186,13 @@ def elect_leaders(s):
     check("40000 partitions", topic, *range(40_000))
     s.check("empty topic list", {"topic_partitions": []})
     s.check("all topics", {"topic_partitions": None},
-            view=lambda r: [result for result in r["replica_election_results"] if result["topic"] == topic])
+            view=lambda r: r | {"replica_election_results": [t for t in r["replica_election_results"] if t["topic"] == topic]})
 
 
 @scenario("DescribeQuorum")
 def describe_quorum(s):
-    def members(response):
-        return {"error_code": response["error_code"],
-                "partitions": [{"error_code": p["error_code"], "leader_id": p["leader_id"],
-                                "voters": [voter["replica_id"] for voter in p["current_voters"]]}
-                               for topic in response["topics"] for p in topic["partitions"]]}
-
     for name, topic, index in ("metadata log", "__cluster_metadata", 0), ("other partition", "__cluster_metadata", 1), ("other topic", "t", 0):
-        s.check(name, {"topics": [{"topic_name": topic, "partitions": [{"partition_index": index}]}]}, view=members)
+        s.check(name, {"topics": [{"topic_name": topic, "partitions": [{"partition_index": index}]}]})
 
 
 @scenario("UnregisterBroker")
@@ -193,3 +200,15 @@ def unregister_broker(s):
     """Kafka also unregisters a live broker, which would end the test, so only unknown ids are compared."""
     s.check("unknown broker", {"broker_id": 9})
     s.check("negative broker", {"broker_id": -1})
+
+
+@scenario("DescribeDelegationToken")
+def describe_delegation_tokens(s):
+    s.check("all owners", {"owners": None})
+    s.check("one owner", {"owners": [{"principal_type": "User", "principal_name": "alice"}]})
+
+
+@scenario("StreamsGroupDescribe")
+def describe_streams_groups(s):
+    s.check("unknown group", {"group_ids": [s.name("unknown")], "include_authorized_operations": True})
+    s.check("no groups", {"group_ids": []})

@@ -23,8 +23,7 @@ def alter(topic, operation, settings):
 @scenario("Produce", since=7, oldest_and_newest=True)
 def keys_on_compacted_topics(s):
     def check(label, *records, codec="none"):
-        s.check(f"{policy}, {label}", produce_request(topic, batch(records, codec)),
-                view=lambda response: {"error_code": response["responses"][0]["partition_responses"][0]["error_code"]})
+        s.check(f"{policy}, {label}", produce_request(topic, batch(records, codec)))
 
     for policy in POLICIES:
         topic = create_with_policy(s, policy)

@@ -56,21 +56,17 @@ def describe_configs(s):
         s.check(label, {"resources": [resource(name, resource_type, configuration_keys=keys)] * repeat, **fields},
                 view=view)
 
-    def values(response):
-        (result,) = response["results"]
-        return {"error_code": result["error_code"]} | {config["name"]: config["value"] for config in result["configs"]}
-
     topic = create_topic(s, configs={"retention.ms": "60000"}).name
     check("own and default setting", topic, ["retention.ms", "retention.bytes"])
     check("synonyms", topic, ["retention.bytes"], include_synonyms=True)
     check("unknown setting", topic, ["no.such.setting"])
     check("setting named twice", topic, ["retention.ms"] * 2)
     check("topic named twice", topic, ["retention.ms"], repeat=2)
-    check("empty list of settings", topic, [], view=lambda r: "retention.ms" in values(r))
+    check("empty list of settings", topic, [], view=lambda r: any(c["name"] == "retention.ms" for c in r["results"][0]["configs"]))
     check("unknown topic", s.name("unknown"), None)
     check("invalid topic name", "a b", None)
     check("empty resource list", topic, None, repeat=0)
-    check("this broker", "1", ["node.id", "num.partitions", "auto.create.topics.enable"], BROKER_RESOURCE, view=values)
+    check("this broker", "1", ["node.id"], BROKER_RESOURCE)
     check("cluster-wide broker defaults", "", ["num.partitions"], BROKER_RESOURCE)
     check("another broker", "2", None, BROKER_RESOURCE)
     check("broker id that is no number", "x", None, BROKER_RESOURCE)
@@ -80,12 +76,14 @@ def describe_configs(s):
 
 
 @scenario("DescribeConfigs", since=4)
-def default_topic_settings(s):
-    request = {"resources": [resource(create_topic(s).name, configuration_keys=None)]}
-    configs = {config["name"]: config for config in s.call("DescribeConfigs", request)["results"][0]["configs"]}
-    for name in sorted(configs.keys() | TOPIC_SETTING_VALUES.keys()):
-        s.observe(f"default of {name}", {field: configs[name][field] for field in ("value", "config_type")}
-                  if name in configs else "not reported")
+def default_settings(s):
+    for label, name, resource_type in (("default of", create_topic(s).name, TOPIC_RESOURCE), ("broker setting", "1", BROKER_RESOURCE),
+                                       ("group setting", s.name("group"), GROUP_RESOURCE), ("logger", "1", BROKER_LOGGER_RESOURCE),
+                                       ("client metrics setting", s.name("metrics"), CLIENT_METRICS_RESOURCE)):
+        request = {"resources": [resource(name, resource_type, configuration_keys=None)], "include_documentation": True,
+                   "include_synonyms": resource_type == TOPIC_RESOURCE}
+        for config in s.call("DescribeConfigs", request)["results"][0]["configs"]:
+            s.observe(f"{label} {config['name']}", config)
 
 
 @scenario("AlterConfigs", "IncrementalAlterConfigs")
@@ -126,9 +124,7 @@ def cluster_defaults(s):
                                                ("broker", "1", BROKER_RESOURCE, default),
                                                ("cluster", "", BROKER_RESOURCE, default)):
             request = {"resources": [resource(name, resource_type, configuration_keys=[key])], "include_synonyms": True}
-            (result,) = s.call("DescribeConfigs", request)["results"]
-            # Kafka also lists log.roll.jitter.hours as the last synonym.
-            s.observe(f"defaults, {label}, {what}", [config | {"synonyms": config["synonyms"][:1]} for config in result["configs"]])
+            s.observe(f"defaults, {label}, {what}", s.call("DescribeConfigs", request))
 
     topic, default = create_topic(s).name, "log.roll.jitter.ms"
     check("valid", config_list({default: "7"}))

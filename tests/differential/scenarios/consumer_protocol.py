@@ -8,13 +8,13 @@ LEAVE, STEP_AWAY = -1, -2
 
 
 def comparable(value):
-    """Removes the intervals, reduces epochs to their sign and partitions to their number. Each broker chooses those."""
+    """Reduces epochs and intervals to their sign, and partitions to their number. Each broker chooses those."""
     if isinstance(value, list):
         return [comparable(item) for item in value]
     if not isinstance(value, dict):
         return value
-    return {name: min(item, 1) if name.endswith("_epoch") else len(item) if name == "partitions" else comparable(item)
-            for name, item in value.items() if name != "heartbeat_interval_ms"}
+    return {name: min(item, 1) if name.endswith(("_epoch", "_interval_ms")) else len(item) if name == "partitions" else comparable(item)
+            for name, item in value.items()}
 
 
 class Consumer:
@@ -62,7 +62,7 @@ def reconciliation(s):
     a, b = Consumer(s, group, topic), Consumer(s, group, topic, "b")
     a.beat("first join")
     a.beat("report", topic_partitions=a.assigned)
-    a.beat("no change")
+    s.observe("interval", {"heartbeat_interval_ms": a.beat("no change")["heartbeat_interval_ms"]})
     a.beat("all fields", **a.fields | {"topic_partitions": a.assigned})
     b.beat("second join")
     a.beat("revocation")
@@ -108,7 +108,7 @@ def invalid_heartbeats(s):
             "1001 topics": {"subscribed_topic_names": [f"t{i}" for i in range(1001)]}}.items()):
         Consumer(s, s.name(f"group{number}"), topic).beat(label, **fields)
     s.check("empty member id", Consumer(s, s.name("group"), topic).request(member_id=""),
-            view=lambda r: {"error_code": r["error_code"], "has_id": bool(r["member_id"])})
+            view=lambda r: comparable(r) | {"member_id": bool(r["member_id"])})
 
 
 @scenario(API, since=1)
@@ -118,21 +118,20 @@ def regular_expressions(s):
     member = Consumer(s, s.name("group"), topic, subscribed_topic_names=None, subscribed_topic_regex=s.name("a."))
     s.observe("whole name", comparable(member.settle(2).assigned))
     for regex in "[", "(a)\\1", "(?=a)a", "a*+", "(?i)\\pL+!", "(?P<name>x{2,3})":
-        s.check(f"regex {regex}", Consumer(s, s.name(regex), topic).request(subscribed_topic_regex=regex),
-                view=lambda r: {"error_code": r["error_code"]})
+        s.check(f"regex {regex}", Consumer(s, s.name(regex), topic).request(subscribed_topic_regex=regex), view=comparable)
 
 
 @scenario(API, since=1)
 def conversion(s):
     topic, group = create_topic(s), s.name("group")
     stable_member(s, group)
-    s.check("classic group with members", Consumer(s, group, topic).request(), view=lambda r: {"error_code": r["error_code"]})
+    s.check("classic group with members", Consumer(s, group, topic).request(), view=comparable)
     group = s.name("empty")
     stable_member(s, group).leave()
     member = Consumer(s, group, topic)
     member.beat("empty classic group")
     member.beat(member_epoch=LEAVE)
-    s.observe("classic member in an empty group", {"error_code": Member(s, group).join()["error_code"]})
+    s.observe("classic member in an empty group", Member(s, group).join())
 
 
 @scenario(API, since=1)

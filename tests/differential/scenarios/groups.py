@@ -202,7 +202,7 @@ def list_groups(s):
     check("all groups")
     for states in ["Stable"], ["empty", "PREPARINGREBALANCE"], [" Stable "], ["Dead"], ["other"], [""]:
         check(f"states {states}", states_filter=states)
-    for types in ["classic"], ["Classic", "share"], ["consumer"], ["other"]:
+    for types in ["classic"], ["Classic", "share"], ["consumer"], ["streams"], ["other"]:
         check(f"types {types}", types_filter=types)
 
 

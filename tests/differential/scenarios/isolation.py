@@ -1,6 +1,6 @@
 """Scenarios for what consumers see of open, committed and aborted transactions."""
 from records import TIMESTAMP_MS, Record, batch, decode_batches
-from scenarios.common import (EARLIEST, INT64_MAX, LATEST, commit, create_topic, fetch_partition, fetch_request,
+from scenarios.common import (EARLIEST, INT64_MAX, LATEST, commit, create_topic, fetch, fetch_partition, fetch_request,
                               list_offsets_request, produce, scenario)
 from scenarios.producers import Producer
 
@@ -54,13 +54,20 @@ def fetch_transactions(s):
     receive = s.send("Fetch", request, connection=s.connect())
     last.end(True)
     s.observe("a commit ends the wait", without_headers(receive()))
+    topic = create_topic(s, "segments")
+    p = Producer(s, "segments")
+    p.write(topic)
+    p.end(True)
+    s.observe("a marker that is newer than segment.ms", {"batches": len(decode_batches(fetch(s, topic)["records"]))})
 
 
 @scenario("ListOffsets", since=2)
 def list_offsets_in_transactions(s):
     def without_marker_time(response):
         partition = response["topics"][0]["partitions"][0]
-        return partition | ({"timestamp": "of a marker"} if partition["timestamp"] > TIMESTAMP_MS + 1000 else {})
+        if partition["timestamp"] > TIMESTAMP_MS + 1000:
+            partition["timestamp"] = "of a marker"
+        return response
 
     def check(label, timestamp):
         for name, level in ISOLATION_LEVELS.items():

@@ -18,9 +18,9 @@ def check_stored(s, label, topic, data):
     response = s.call("Produce", produce_request(topic, data))
     if response is not None:
         result = response["responses"][0]["partition_responses"][0]
-        response = {"error_code": result["error_code"], "stored": decode_batches(fetch(s, topic, end)["records"], end)}
+        response["stored"] = decode_batches(fetch(s, topic, end)["records"], end)
         if result["error_code"] == 0:
-            response["base_offset"] = result["base_offset"] - end
+            result["base_offset"] -= end
     s.observe(label, response)
 
 
@@ -126,9 +126,8 @@ def topic_settings(s):
 @scenario("Produce", since=3, oldest_and_newest=True)
 def idempotence(s):
     def check(label, epoch, sequence, count=1):
-        # Produces on a new connection, because a rejection may affect later batches on the same connection.
         data = batch([Record()] * count, producer=(producer_id, epoch, sequence))
-        s.check(f"idempotent, {label}", produce_request(topic, data), connection=s.connect())
+        s.check(f"idempotent, {label}", produce_request(topic, data))
 
     topic = create_topic(s)
     producer_id = s.call("InitProducerId", {"transactional_id": None})["producer_id"]

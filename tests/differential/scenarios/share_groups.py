@@ -3,7 +3,7 @@ import base64
 import uuid
 
 from scenarios.common import Topic, commit, config_list, create_topic, produce_values, scenario
-from scenarios.configs import CLIENT_METRICS_RESOURCE, GROUP_RESOURCE
+from scenarios.configs import BROKER_LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE
 from scenarios.consumer_protocol import LEAVE, comparable
 from session import BROKER_RESOURCE, TOPIC_RESOURCE, wait_until
 
@@ -69,6 +69,7 @@ class ShareConsumer:
 @scenario("ShareGroupHeartbeat")
 def heartbeats(s):
     c = ShareConsumer(s)
+    s.observe("interval", {"heartbeat_interval_ms": c.beat()["heartbeat_interval_ms"]})
     join = {"member_epoch": 0, "subscribed_topic_names": [c.topic.name]}
     groups = {label: {"group_id": group} for label, group in other_groups(s, c.topic).items()}
     for label, fields in {"no change": {}, "join again": join, "future epoch": {"member_epoch": 100},
@@ -158,5 +159,5 @@ def config_resources(s):
     s.check("default types", {}, view=without_other_sessions)
     if s.version >= 1:
         for label, kind in {"topics": TOPIC_RESOURCE, "brokers": BROKER_RESOURCE, "groups": GROUP_RESOURCE,
-                            "client metrics": CLIENT_METRICS_RESOURCE, "unknown type": 99}.items():
+                            "loggers": BROKER_LOGGER_RESOURCE, "client metrics": CLIENT_METRICS_RESOURCE, "unknown type": 99}.items():
             s.check(label, {"resource_types": [kind]}, view=without_other_sessions)

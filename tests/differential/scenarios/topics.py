@@ -2,10 +2,12 @@
 from scenarios.common import (EARLIEST, INT32_MAX, INT64_MAX, INVALID_TOPIC_NAMES, TIMEOUT_MS, UNKNOWN_TOPIC_ID, Topic,
                               commit, committed_offsets, config_list, create_topic, describe_topics, fetch,
                               list_offset, own_configs, produce_values, scenario, topic_configs)
+from session import TOPIC_RESOURCE
 
 
 def without_default_configs(response):
-    return {"topics": [topic | {"configs": own_configs(topic.get("configs") or [])} for topic in response["topics"]]}
+    """The defaults are compared with DescribeConfigs, and create_topics checks that both APIs return the same."""
+    return response | {"topics": [topic | {"configs": own_configs(topic.get("configs") or [])} for topic in response["topics"]]}
 
 
 @scenario("CreateTopics")
@@ -22,6 +24,12 @@ def create_topics(s):
         s.check(label, {"topics": list(topics), **fields}, view=without_default_configs)
 
     check("valid", topic("a", num_partitions=2, configs=config_list({"retention.ms": "60000"})))
+    if s.version >= 5:
+        created = s.call(s.api, {"topics": [topic("defaults")]})["topics"][0]
+        request = {"resources": [{"resource_type": TOPIC_RESOURCE, "resource_name": created["name"], "configuration_keys": None}]}
+        described = {config["name"]: config for config in s.call("DescribeConfigs", request)["results"][0]["configs"]}
+        s.observe("settings that DescribeConfigs returns differently", sorted(
+            described.keys() ^ {config["name"] for config in created["configs"] if config.items() <= described[config["name"]].items()}))
     check("exists", topic("a"))
     check("exists, validate only", topic("a"), validate_only=True)
     check("exists, invalid partition count", topic("a", num_partitions=0))
