@@ -17,12 +17,16 @@ enum {
     STATES_MAX = 512,
     /* The matcher keeps a header of two integers and two lists with three integers per state. */
     WORKSPACE_INTS = 2 + 2 * 3 * STATES_MAX,
+    /* A step of the backtracking matcher may read the whole name. All of them cost about as much as the
+       states. */
+    STEPS_PER_CHARACTER = 1000,
+    BACKTRACKING_KIB_MAX = 256,
 };
 
 struct topic_regex {
     pcre2_code *code;
     pcre2_match_data *match;
-    pcre2_match_context *limits;
+    pcre2_match_context *limits, *backtracking_limits;
     uint64_t states;
 };
 
@@ -140,8 +144,9 @@ struct topic_regex *topic_regex_create(const char *text, struct error *error)
     /* Only with a counted repetition or a "+" can a pattern have many more states than characters. */
     const uint64_t states = strpbrk(text, "{+") != NULL ? STATES_MAX : min_u64(strlen(text), STATES_MAX);
     *r = (struct topic_regex){code, pcre2_match_data_create(1, NULL), pcre2_match_context_create(NULL),
-                              states};
-    ASSERT(r->match != NULL && r->limits != NULL);
+                              pcre2_match_context_create(NULL), states};
+    ASSERT(r->match != NULL && r->limits != NULL && r->backtracking_limits != NULL);
+    (void)pcre2_set_heap_limit(r->backtracking_limits, BACKTRACKING_KIB_MAX);
     /* The matcher calls itself only for PCRE2's extensions. This stops any that find_extension misses. */
     (void)pcre2_set_match_limit(r->limits, 1);
     /* An expression that exceeds a limit before the first character would do so for every topic. */
@@ -158,6 +163,7 @@ void topic_regex_destroy(struct topic_regex *r)
     if (r == NULL)
         return;
     pcre2_match_context_free(r->limits);
+    pcre2_match_context_free(r->backtracking_limits);
     pcre2_match_data_free(r->match);
     pcre2_code_free(r->code);
     free(r);
@@ -165,12 +171,18 @@ void topic_regex_destroy(struct topic_regex *r)
 
 bool topic_regex_matches(struct topic_regex *r, const char *name)
 {
-    /* The first match that the matcher reports is the longest. */
-    return run(r, name) >= 0 && pcre2_get_ovector_pointer(r->match)[1] == strlen(name);
+    const size_t size = strlen(name);
+    const int status = run(r, name);
+    if (status != PCRE2_ERROR_DFA_WSSIZE) /* The first match that the matcher reports is the longest. */
+        return status >= 0 && pcre2_get_ovector_pointer(r->match)[1] == size;
+    /* Many states mean many ways to match, of which backtracking usually finds one quickly. */
+    (void)pcre2_set_match_limit(r->backtracking_limits, (uint32_t)size * STEPS_PER_CHARACTER);
+    return pcre2_match(r->code, (PCRE2_SPTR)name, size, 0, PCRE2_ENDANCHORED, r->match,
+                       r->backtracking_limits) >= 0;
 }
 
 uint64_t topic_regex_cost(const struct topic_regex *r, const char *name)
 {
     enum { CHARACTER_COST = 50 };
-    return (strlen(name) + 1) * (CHARACTER_COST + r->states * r->states);
+    return (strlen(name) + 1) * (CHARACTER_COST + r->states * r->states * (r->states == STATES_MAX ? 2 : 1));
 }

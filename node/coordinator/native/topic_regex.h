@@ -1,8 +1,9 @@
 /* Regular expressions that select topics. They have RE2's syntax and must match the whole name, as in Kafka.
  *
  * PCRE2's DFA matcher runs them. It reads a name once and never backtracks, and it tracks a limited number of
- * states, so a match takes limited time and memory. PCRE2's own extensions of the syntax are rejected,
- * because some of them (lookaround, recursion) would read the name again. */
+ * states, so a match takes limited time and memory. A name that needs more gets a limited number of
+ * backtracking steps. PCRE2's own extensions of the syntax are rejected, because some of them (lookaround,
+ * recursion) would read the name again. */
 #ifndef COORDINATOR_NATIVE_TOPIC_REGEX_H
 #define COORDINATOR_NATIVE_TOPIC_REGEX_H
 
@@ -19,7 +20,7 @@ struct topic_regex;
 struct topic_regex *topic_regex_create(const char *text, struct error *error);
 void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
 
-/* Returns false also if the name needs more states than the limit. That is not an error of the expression,
+/* Returns false also if the name exceeds both limits. That is not an error of the expression,
  * because any user who may create a topic can choose such a name. */
 bool topic_regex_matches(struct topic_regex *r, const char *name);
 /* Estimates the nanoseconds that the match takes at most. */

@@ -84,6 +84,16 @@ static void test_regex_with_nested_repetition_terminates(void **state)
     assert_true(match(".*\\w+", name));
 }
 
+static void test_regex_matches_a_name_that_needs_more_states_than_the_limit(void **state)
+{
+    char name[250] = {0};
+    (void)state;
+    for (size_t i = 0; i < 249; i++)
+        name[i] = i % 2 == 0 ? 'a' : '.';
+    assert_true(match(".+\\..+\\..+\\..+\\..+\\..+\\..+", name));
+    assert_false(match(".+\\..+\\..+\\..+\\..+\\..+\\..+b", name));
+}
+
 /* PCRE2 reads these as possessive groups, for which its matcher calls itself at each character. */
 static void test_regex_with_disguised_extension_is_rejected(void **state)
 {
@@ -99,6 +109,7 @@ int main(void)
         cmocka_unit_test(test_regex_outside_re2_syntax_is_rejected),
         cmocka_unit_test(test_regex_over_size_limits_is_rejected),
         cmocka_unit_test(test_regex_with_nested_repetition_terminates),
+        cmocka_unit_test(test_regex_matches_a_name_that_needs_more_states_than_the_limit),
         cmocka_unit_test(test_regex_with_disguised_extension_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
