@@ -247,17 +247,10 @@ static struct side_index *index_at(struct served_queue *q, int64_t offset)
     return index != NULL && offset < side_index_end(index) ? index : NULL;
 }
 
-static uint64_t priorities_of(const struct served_queue *q, unsigned level)
-{
-    return (level == q->state->levels - 1 ? priority_bits_from((int16_t)level)
-                                          : priority_bit((int16_t)level)) |
-           (served_queue_level(q, MESSAGE_NO_PRIORITY) == level ? priority_bit(MESSAGE_NO_PRIORITY) : 0);
-}
-
 int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
 {
     struct side_index *index = index_at(q, offset);
-    return index != NULL ? side_index_skip(index, offset, priorities_of(q, level)) : offset;
+    return index != NULL ? side_index_skip(index, offset, served_queue_priorities(q, level)) : offset;
 }
 
 static int64_t skip_other_levels(struct served_queue *q, const struct passage *p)
@@ -267,7 +260,7 @@ static int64_t skip_other_levels(struct served_queue *q, const struct passage *p
         return p->offset;
     uint64_t priorities = 0;
     for (unsigned level = 0; level < q->state->levels; level++)
-        priorities |= is_moving(p, level) ? priorities_of(q, level) : 0;
+        priorities |= is_moving(p, level) ? served_queue_priorities(q, level) : 0;
     return side_index_skip(index, p->offset, priorities);
 }
 

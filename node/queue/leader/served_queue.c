@@ -52,6 +52,15 @@ static int64_t find_start(struct leader *l, const struct queue_settings *s)
                                               : leader_end_for(l, s);
 }
 
+/* In a quorum queue, the priorities up to the default share a level, as in RabbitMQ 4.2. Some libraries send
+ * 0 if the application sets none, and others 4 or nothing, so one of them would starve the other. */
+static int64_t count_levels(const struct queue_settings *s)
+{
+    enum { QUORUM_NORMAL_PRIORITY = 4 };
+    const bool shares = s->amqp_type == AMQP_TYPE_QUORUM && s->default_priority == QUORUM_NORMAL_PRIORITY;
+    return s->priorities - (shares ? s->default_priority : 0);
+}
+
 static const struct queue_state *create_state(struct leader *l, const struct queue_meta *meta)
 {
     const bool is_added =
@@ -66,8 +75,8 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     if ((meta->management.rules & RULE_NUMBERS_DELIVERIES) != 0 && l->log->has_removals)
         offset = max_i64(offset, l->log->ops->skip_removed(l->log, 0));
     offset = leader_limit_offset(l, &meta->settings, offset);
-    plan_add(&l->plan,
-             &(struct operation){OPERATION_CREATE, meta->id, .create = {meta->settings.priorities, offset}});
+    plan_add(&l->plan, &(struct operation){OPERATION_CREATE, meta->id,
+                                           .create = {count_levels(&meta->settings), offset}});
     plan_add(&l->plan, &(struct operation){OPERATION_COUNT, meta->id, .count = {TOTAL_IGNORED, offset}});
     if (!l->log->is_private && l->log->partition < meta->unsubscribed_partitions)
         plan_add(&l->plan, &(struct operation){OPERATION_FLAGS, meta->id, .flags = QUEUE_UNSUBSCRIBED});
@@ -533,9 +542,26 @@ bool served_queue_matches(struct served_queue *q, const struct cached_record *re
     return filter_matches(q->filter, q->leader, record);
 }
 
+/* The cursors depend on the levels, so the stored state decides, and not the present settings. */
+static unsigned highest_in_first_level(const struct served_queue *q)
+{
+    return q->settings.priorities > q->state->levels ? q->settings.priorities - q->state->levels : 0;
+}
+
+uint64_t served_queue_priorities(const struct served_queue *q, unsigned level)
+{
+    const int16_t highest = (int16_t)(level + highest_in_first_level(q));
+    uint64_t bits = level == q->state->levels - 1 ? priority_bits_from(highest) : priority_bit(highest);
+    for (int16_t lower = 0; level == 0 && lower < highest; lower++)
+        bits |= priority_bit(lower);
+    return bits |
+           (served_queue_level(q, MESSAGE_NO_PRIORITY) == level ? priority_bit(MESSAGE_NO_PRIORITY) : 0);
+}
+
 unsigned served_queue_level(const struct served_queue *q, int16_t priority)
 {
     unsigned level = priority == MESSAGE_NO_PRIORITY ? q->settings.default_priority : (unsigned)priority;
+    level = level > highest_in_first_level(q) ? level - highest_in_first_level(q) : 0;
     if (level >= PRIORITY_OWN_BITS && env_sabotaged(q->leader->log->env, SABOTAGE_HIGH_PRIORITIES_EQUAL))
         level = PRIORITY_OWN_BITS - 1;
     return level < q->state->levels ? level : q->state->levels - 1;

@@ -299,6 +299,8 @@ void served_queue_release_edits(struct served_queue *q);
 /* Returns false if the filter excludes an examined record, which is never so in a private log. */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
+/* Returns a set of priority_bit that has all priorities of the level. */
+uint64_t served_queue_priorities(const struct served_queue *q, unsigned level);
 /* Returns the state in which the queue takes up the record. */
 struct range served_queue_new_range(const struct served_queue *q, int64_t offset,
                                     const struct message_facts *facts);

@@ -176,6 +176,21 @@ static void test_higher_priority_is_delivered_first(void **state)
     rig_stop(r);
 }
 
+/* The messages are large, so that the cursors skip blocks with the side index. */
+static void test_quorum_queue_keeps_the_order_of_the_normal_priorities(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("amqp-type=quorum;priorities=32;default-priority=4");
+    static const char *const priorities[] = {"0", NULL, "4", "5", "1", "31", "200", "0", "30"};
+    for (unsigned i = 0; i < 9; i++)
+        rig_publish(r, 1, MESSAGE(.priority = priorities[i], .body_size = 70000));
+    rig_run(r, 1000);
+    rig_consume(r, 1, 9);
+    rig_run(r, 1000);
+    assert_received(r, 1, "5-6 8 3 0-2 4 7");
+    rig_stop(r);
+}
+
 static void test_all_256_priorities_differ_also_when_delayed_and_after_an_election(void **state)
 {
     (void)state;
@@ -682,6 +697,7 @@ int main(void)
         cmocka_unit_test(test_waiting_ranges_before_a_lease_count_against_the_open_limit),
         cmocka_unit_test(test_keyed_messages_that_are_not_due_count_against_the_open_limit),
         cmocka_unit_test(test_higher_priority_is_delivered_first),
+        cmocka_unit_test(test_quorum_queue_keeps_the_order_of_the_normal_priorities),
         cmocka_unit_test(test_all_256_priorities_differ_also_when_delayed_and_after_an_election),
         cmocka_unit_test(test_key_stays_blocked_during_a_backoff),
         cmocka_unit_test(test_delayed_message_blocks_its_key),
