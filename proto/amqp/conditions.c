@@ -1,7 +1,11 @@
 #include "proto/amqp/conditions.h"
 #include "proto/amqp/json.h"
 #include "proto/amqp/message.h"
+#include <float.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+#define REAL_TYPE "real"
 
 static const char *type_name(int letter)
 {
@@ -23,19 +27,79 @@ const char *amqp_condition_type(struct amqp_text name, enum amqp_type type, stru
 {
     unsigned char buffer[8];
     struct amqp_value value;
+    if (type == AMQP_FLOAT || type == AMQP_DOUBLE)
+        return REAL_TYPE;
     bool is_ambiguous = amqp_property_of_header(name) != AMQP_PROPERTIES ||
                         (text.size > 0 && (amqp_value_from_text(AMQP_INT64, text, buffer, &value) ||
                                            amqp_value_from_text(AMQP_BOOLEAN, text, buffer, &value)));
     return is_ambiguous ? type_name((int)type) : NULL;
 }
 
-bool amqp_header_has_type(const struct record_header *header, int letter, struct amqp_text type)
+/* Writes the fewest digits that restore the number, in a form that JSON does not take for an integer. */
+static const char *format_real(double real, char buffer[AMQP_CONDITION_TEXT_SIZE])
 {
+    int digits = DBL_DIG;
+    do
+        snprintf(buffer, AMQP_CONDITION_TEXT_SIZE, "%.*g", digits, real);
+    while (strtod(buffer, NULL) != real && ++digits <= DBL_DECIMAL_DIG);
+    return buffer[strspn(buffer, "-0123456789")] == '\0' ? strcat(buffer, ".0") : buffer;
+}
+
+struct amqp_text amqp_condition_text(struct amqp_value value, char buffer[AMQP_CONDITION_TEXT_SIZE])
+{
+    double real;
+    return amqp_value_real(value, &real) ? amqp_text_of(format_real(real, buffer))
+                                         : amqp_value_to_text(value, buffer);
+}
+
+static bool is_same_real(struct amqp_text given, int letter, struct amqp_text wanted)
+{
+    char text[AMQP_CONDITION_TEXT_SIZE] = "";
+    unsigned char buffer[8];
+    struct amqp_value value;
+    double real;
+    return (letter == AMQP_FLOAT || letter == AMQP_DOUBLE) && wanted.size > 0 && wanted.size < sizeof text &&
+           amqp_value_from_text(letter, given, buffer, &value) && amqp_value_real(value, &real) &&
+           strtod(memcpy(text, wanted.data, wanted.size), NULL) == real;
+}
+
+static bool is_thousandfold(struct amqp_text large, struct amqp_text small)
+{
+    return small.size > 0 && large.size == small.size + 3 &&
+           memcmp(large.data, small.data, small.size) == 0 && memcmp(large.data + small.size, "000", 3) == 0;
+}
+
+/* RabbitMQ takes a condition's timestamp for an integer, and converts a header's to milliseconds, so an
+ * application can only select one in that way. Equal timestamps match too, which RabbitMQ misses. */
+static bool is_same_number(struct amqp_text given, int letter, struct amqp_text wanted, bool wants_timestamp)
+{
+    if (letter != AMQP_TIMESTAMP)
+        return strcmp(type_name(letter), "integer") == 0 && amqp_text_equals(given, wanted);
+    return is_thousandfold(wanted, given) ||
+           (amqp_text_equals(given, wanted) && (wants_timestamp || amqp_text_is(given, "0")));
+}
+
+bool amqp_header_meets(const struct record_header *header, int letter, const struct record_header *condition,
+                       struct amqp_text type)
+{
+    const struct amqp_text given = {(const char *)header->value, header->value_size},
+                           wanted = {(const char *)condition->value, condition->value_size};
     bool is_property =
         letter != 0
             ? letter == AMQP_PROPERTY_LETTER
             : amqp_property_of_header((struct amqp_text){header->key, header->key_size}) != AMQP_PROPERTIES;
-    return !is_property && (amqp_text_is(type, "any") || amqp_text_is(type, type_name(letter)));
+    if (is_property)
+        return false;
+    if (wanted.data == NULL)
+        return amqp_text_is(type, "any") || amqp_text_is(type, type_name(letter));
+    if (given.data == NULL)
+        return false;
+    if (amqp_text_is(type, REAL_TYPE))
+        return is_same_real(given, letter, wanted);
+    if (amqp_text_is(type, "integer") || amqp_text_is(type, "timestamp"))
+        return is_same_number(given, letter, wanted, amqp_text_is(type, "timestamp"));
+    return (amqp_text_is(type, "any") || amqp_text_is(type, type_name(letter))) &&
+           amqp_text_equals(given, wanted);
 }
 
 enum { TYPE_KEY_SIZE = AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1 };
@@ -49,6 +113,7 @@ static bool write_type_key(char key[TYPE_KEY_SIZE], const char *name)
 static const char *implied_type(const char *name, const json_t *value, const char *text)
 {
     enum amqp_type given = json_is_integer(value)   ? AMQP_INT64
+                           : json_is_real(value)    ? AMQP_DOUBLE
                            : json_is_boolean(value) ? AMQP_BOOLEAN
                            : text != NULL           ? AMQP_STRING
                                                     : AMQP_VOID;
@@ -62,8 +127,9 @@ json_t *amqp_conditions_from_json(const json_t *arguments)
     const char *name;
     bool is_valid = true;
     json_object_foreach ((json_t *)arguments, name, value) {
-        char number[AMQP_NUMBER_TEXT_SIZE], key[TYPE_KEY_SIZE];
-        const char *text = amqp_binding_argument_text(value, number, &is_valid);
+        char number[AMQP_CONDITION_TEXT_SIZE], key[TYPE_KEY_SIZE];
+        const char *text = json_is_real(value) ? format_real(json_real_value(value), number)
+                                               : amqp_binding_argument_text(value, number, &is_valid);
         if (amqp_is_condition_type(amqp_text_of(name)) && text != NULL &&
             strcmp(text, AMQP_CONDITION_UNTYPED) == 0)
             continue;

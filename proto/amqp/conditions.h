@@ -14,18 +14,25 @@
 /* A client can give that argument itself. This value stands for a native condition, which is stored without a
  * type. */
 #define AMQP_CONDITION_UNTYPED "text"
-enum { AMQP_CONDITION_TYPE_PREFIX_SIZE = sizeof AMQP_CONDITION_TYPE_PREFIX - 1 };
+enum {
+    AMQP_CONDITION_TYPE_PREFIX_SIZE = sizeof AMQP_CONDITION_TYPE_PREFIX - 1,
+    AMQP_CONDITION_TEXT_SIZE = 32
+};
 
 bool amqp_is_condition_type(struct amqp_text name); /* Returns true if the name has the prefix. */
 /* Returns the static name of the type that a condition must record, or NULL if it needs none. `text` is the
  * text form of its value. */
 const char *amqp_condition_type(struct amqp_text name, enum amqp_type type, struct amqp_text text);
-/* Returns true if a header is no property, and has the named type. `letter` is from HEADER_TYPES, or 0
- * without that. */
-bool amqp_header_has_type(const struct record_header *header, int letter, struct amqp_text type);
+/* Returns the text form of a condition's value, which points into it or into `buffer`. Unlike in a header, a
+ * float or a double is decimal, so that the two are equal and JSON can hold them. */
+struct amqp_text amqp_condition_text(struct amqp_value value, char buffer[AMQP_CONDITION_TEXT_SIZE]);
+/* Returns true if a header is no property, and has the value of a condition with the named type. `letter` is
+ * from HEADER_TYPES, or 0 without that. It does not compare the names. */
+bool amqp_header_meets(const struct record_header *header, int letter, const struct record_header *condition,
+                       struct amqp_text type);
 
 /* These two convert between the arguments in RabbitMQ's JSON and the stored ones, and return a new object.
- * The first returns NULL if a value is a fraction, a list or an object. */
+ * The first returns NULL if a value is a list or an object. */
 json_t *amqp_conditions_from_json(const json_t *arguments);
 json_t *amqp_conditions_to_json(const json_t *stored);
 

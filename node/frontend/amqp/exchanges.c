@@ -109,9 +109,10 @@ void amqp_handle_exchange_delete(struct amqp_call *call)
 
 struct binding {
     struct binding_meta meta;
+    bool is_typed; /* Otherwise the arguments are those of a native binding, which compares only text. */
     char destination[QUEUE_NAME_MAX + 1], routing_key[QUEUE_NAME_MAX + 1];
     struct record_header arguments[BINDING_ARGUMENTS_MAX];
-    char numbers[BINDING_ARGUMENTS_MAX][AMQP_NUMBER_TEXT_SIZE];
+    char numbers[BINDING_ARGUMENTS_MAX][AMQP_CONDITION_TEXT_SIZE];
     char type_names[BINDING_ARGUMENTS_MAX / 2 + 1]
                    [AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1];
 };
@@ -131,7 +132,7 @@ static bool remove_types(struct binding *b, const char *only)
 }
 
 /* The arguments take the same text form as the headers of a message, with which a headers exchange compares
- * them. Returns false if there are too many. */
+ * them, and their types if the binding `is_typed`. Returns false if there are too many. */
 static bool convert_arguments(struct binding *b, struct amqp_text table)
 {
     struct reader r = amqp_iterate(table);
@@ -141,12 +142,13 @@ static bool convert_arguments(struct binding *b, struct amqp_text table)
     for (size_t i = 0, typed = 0; amqp_table_next(&r, &name, &value); b->meta.argument_count = ++i) {
         if (i == BINDING_ARGUMENTS_MAX)
             return false;
-        struct amqp_text text =
-            value.type != AMQP_VOID ? amqp_value_to_text(value, b->numbers[i]) : (struct amqp_text){0};
+        struct amqp_text text = value.type == AMQP_VOID ? (struct amqp_text){0}
+                                : b->is_typed           ? amqp_condition_text(value, b->numbers[i])
+                                                        : amqp_value_to_text(value, b->numbers[i]);
         b->arguments[i] =
             (struct record_header){name.data, name.size, (const unsigned char *)text.data, text.size};
         const char *type = amqp_condition_type(name, value.type, text);
-        if (type == NULL)
+        if (type == NULL || !b->is_typed)
             continue;
         char *key = b->type_names[typed];
         memcpy(stpcpy(key, AMQP_CONDITION_TYPE_PREFIX), name.data, name.size);
@@ -159,7 +161,7 @@ static bool convert_arguments(struct binding *b, struct amqp_text table)
         b->arguments[i] = (struct record_header){key, AMQP_CONDITION_TYPE_PREFIX_SIZE + name.size,
                                                  (const unsigned char *)type, strlen(type)};
     }
-    remove_types(b, AMQP_CONDITION_UNTYPED);
+    remove_types(b, b->is_typed ? AMQP_CONDITION_UNTYPED : NULL);
     return true;
 }
 
@@ -184,6 +186,8 @@ static void on_binding_changed(struct definition_req *req, int status)
     struct binding *b = call->state;
     /* A native binding with the same text would still route the messages that the client has unbound. */
     if (status == 0 && !is_bind(call) && remove_types(b, NULL)) {
+        b->is_typed = false;
+        (void)convert_arguments(b, call->method.arguments);
         binding_remove(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
                        on_binding_changed);
         return;
@@ -211,6 +215,7 @@ static bool describe_binding(struct amqp_call *call, struct binding *b)
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "a routing key must not contain a zero byte");
         return false;
     }
+    b->is_typed = true;
     if (!convert_arguments(b, m->arguments)) {
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED,
                        "a binding can have at most %d arguments, of which numbers and booleans count twice",

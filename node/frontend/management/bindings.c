@@ -18,8 +18,8 @@ static char *escape(char *out, const char *text)
     return out;
 }
 
-/* Writes the name that tells apart the bindings between two objects. Without arguments it equals RabbitMQ's.
- */
+/* Writes the name that tells apart the bindings between two objects. Without arguments and spaces, it equals
+ * RabbitMQ's. */
 static const char *properties_key(const json_t *binding, char key[KEY_SIZE])
 {
     const json_t *arguments = json_object_get(binding, "arguments");
@@ -163,7 +163,7 @@ static void bind_exchange(struct api_call *call)
     json_t *arguments = is_valid ? amqp_conditions_from_json(given) : NULL;
     if (arguments == NULL) {
         api_fail(call, ERR_INVALID_ARGUMENT,
-                 "arguments must be an object of strings, integers, booleans or null");
+                 "arguments must be an object of strings, numbers, booleans or null");
         return;
     }
     call->state = json_pack("{ss ss ss sb ss so}", "vhost", api_vhost(call), "exchange",

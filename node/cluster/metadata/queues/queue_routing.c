@@ -468,12 +468,6 @@ static int compare_type_name(const void *key, const void *item)
                : memcmp(condition->key, argument->key + prefix, condition->key_size);
 }
 
-static bool has_text(const struct record_header *h, const struct record_header *condition)
-{
-    return words_equal(name_of(h), name_of(condition)) &&
-           (condition->value == NULL || (h->value != NULL && words_equal(value_of(h), value_of(condition))));
-}
-
 static bool meets_with_type(const struct record *record, const struct record_header *condition,
                             struct word type)
 {
@@ -481,8 +475,8 @@ static bool meets_with_type(const struct record *record, const struct record_hea
     for (size_t i = 0; i < record->header_count; i++) {
         const struct record_header *h = &record->headers[i];
         int letter = letters != NULL && !message_header_is_reserved(h) ? *letters++ : 0;
-        if (has_text(h, condition) &&
-            amqp_header_has_type(h, letter, (struct amqp_text){type.text, type.size}))
+        if (words_equal(name_of(h), name_of(condition)) &&
+            amqp_header_meets(h, letter, condition, (struct amqp_text){type.text, type.size}))
             return true;
     }
     return false;
@@ -491,15 +485,20 @@ static bool meets_with_type(const struct record *record, const struct record_hea
 static bool meets(const struct record *record, const struct binding_meta *b,
                   const struct record_header *condition)
 {
-    for (size_t i = 0; i < record->header_count; i++) {
-        if (!has_text(&record->headers[i], condition))
+    bool has_name = false, has_same_text = false;
+    for (size_t i = 0; i < record->header_count && !has_same_text; i++) {
+        const struct record_header *h = &record->headers[i];
+        if (!words_equal(name_of(h), name_of(condition)))
             continue;
-        const struct record_header *type =
-            bsearch(condition, b->arguments, b->argument_count, sizeof *b->arguments, compare_type_name);
-        return type == NULL || message_header_is_reserved(condition) ||
-               meets_with_type(record, condition, value_of(type));
+        has_name = true;
+        has_same_text =
+            condition->value == NULL || (h->value != NULL && words_equal(value_of(h), value_of(condition)));
     }
-    return false;
+    const struct record_header *type =
+        has_name && !message_header_is_reserved(condition)
+            ? bsearch(condition, b->arguments, b->argument_count, sizeof *b->arguments, compare_type_name)
+            : NULL;
+    return type != NULL ? meets_with_type(record, condition, value_of(type)) : has_same_text;
 }
 
 static bool matches_headers(const struct binding_meta *b, const struct record *record)

@@ -150,6 +150,51 @@ static void test_headers_exchange_tells_types_and_properties_apart(void **state)
     }
 }
 
+static void test_headers_exchange_compares_fractions_and_timestamps_by_value(void **state)
+{
+    (void)state;
+    const struct amqp_text single = TEXT("\1nf\x3f\xc0\0\0"), twice = TEXT("\1nd\x3f\xf8\0\0\0\0\0\0"),
+                           seven = TEXT("\1nb\7"), time = TEXT("\1nT\0\0\0\0\0\0\0\7"),
+                           ms = TEXT("\1ns\x1b\x58");
+    const struct {
+        struct amqp_text bound, sent;
+        bool matches;
+    } cases[] = {
+        {single, twice, true},
+        {twice, single, true},
+        {twice, TEXT("\1nd\x3f\xf8\0\0\0\0\0\1"), false},
+        {twice, TEXT("\1nS\0\0\0\0031.5"), false},
+        {TEXT("\1nf\x40\xe0\0\0"), seven, false},
+        {time, time, true},
+        {time, seven, true},
+        {ms, time, true},
+        {seven, time, false},
+        {time, ms, false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct amqp_content content = {.properties[AMQP_HEADERS] = cases[i].sent};
+        amqp_client_call(c,
+                         METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.match"), .arguments = cases[i].bound));
+        publish_with("amq.match", "", &content, "bound");
+        amqp_client_call(c,
+                         METHOD(QUEUE_UNBIND, Q, .exchange = TEXT("amq.match"), .arguments = cases[i].bound));
+        publish_with("amq.match", "", &content, "unbound");
+        assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, cases[i].matches);
+    }
+}
+
+static void test_fractions_in_conditions_read_back(void **state)
+{
+    (void)state;
+    json_t *given = json_pack("{sf sf sf sf}", "a", 0.1, "b", 2.0, "c", -1.0e-308 / 3, "d", 0.1 + 0.2);
+    json_t *stored = amqp_conditions_from_json(given), *exported = amqp_conditions_to_json(stored);
+    assert_string_equal(json_string_value(json_object_get(stored, "a")), "0.1");
+    assert_true(json_equal(exported, given));
+    json_decref(given);
+    json_decref(stored);
+    json_decref(exported);
+}
+
 static void test_unbind_also_removes_a_native_binding_with_the_same_text(void **state)
 {
     (void)state;
@@ -194,6 +239,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_topic_wildcards_match_zero_or_more_words),
         TEST(test_headers_exchange_compares_integers_by_value),
+        TEST(test_headers_exchange_compares_fractions_and_timestamps_by_value),
+        cmocka_unit_test(test_fractions_in_conditions_read_back),
         TEST(test_bcc_routes_and_is_removed),
         TEST(test_confirms_are_merged_and_follow_returns),
         TEST(test_largest_body_crosses_small_frames_intact),
