@@ -165,7 +165,7 @@ static void on_queue_found(struct definition_req *req, int status)
     }
     if (queue_is_stream(amqp_call_session(call), req->queue_id)) {
         amqp_call_fail(call, AMQP_NOT_IMPLEMENTED,
-                       "basic.get not supported by stream queues queue '%s' in vhost '%s'", call->queue,
+                       "basic.get not supported by stream queue '%s' in vhost '%s'", call->queue,
                        call->vhost);
         return;
     }

@@ -190,46 +190,8 @@ void amqp_sources_flush(struct amqp_channel *ch, const struct amqp_method *m)
     }
 }
 
-struct returning {
-    struct amqp_source *source;
-    size_t position;
-};
-
-static int compare_returning(const void *left, const void *right)
-{
-    const struct returning *a = left, *b = right;
-    if (a->source->queue_id != b->source->queue_id)
-        return a->source->queue_id < b->source->queue_id ? -1 : 1;
-    if (a->source->is_consumer != b->source->is_consumer)
-        return a->source->is_consumer ? -1 : 1;
-    return (a->position > b->position) - (a->position < b->position);
-}
-
-/* As in RabbitMQ, a queue gets back the messages of the oldest consumer first, and those of basic.get last.
- */
-static void return_in_order(struct amqp_channel *ch)
-{
-    struct bytes list = {0};
-    size_t count = 0;
-    LIST_FOR_EACH (node, &ch->sources) {
-        struct amqp_source *source = LIST_ITEM(node, struct amqp_source, node);
-        if (source->receiver != NULL && source->unacked_count > 0)
-            bytes_append(&list, &(struct returning){source, count++}, sizeof(struct returning));
-    }
-    struct returning *sorted = (struct returning *)list.data;
-    if (count > 1)
-        qsort(sorted, count, sizeof *sorted, compare_returning);
-    for (size_t i = 0; i < count; i++) {
-        if (i + 1 < count && sorted[i + 1].source->queue_id == sorted[i].source->queue_id)
-            receiver_return_after(sorted[i + 1].source->receiver, sorted[i].source->receiver);
-        destroy(sorted[i].source);
-    }
-    bytes_close(&list);
-}
-
 void amqp_sources_close(struct amqp_channel *ch)
 {
-    return_in_order(ch);
     while (!list_empty(&ch->sources))
         destroy(LIST_ITEM(list_first(&ch->sources), struct amqp_source, node));
     if (ch->pool != NULL)

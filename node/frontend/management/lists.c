@@ -206,10 +206,9 @@ void management_measure(struct api_call *call, const struct api_operation *measu
 
 /* ---- filtering, which may run on a worker ---- */
 
-/* RabbitMQ filters only a paged list. */
 static const char *filter_of(const struct api_call *call)
 {
-    return is_paged(call) ? api_string(call, "name", "") : "";
+    return api_string(call, "name", "");
 }
 
 static bool matches(const struct listing *l, const char *name)
@@ -288,7 +287,6 @@ void management_respond_list(struct api_call *call, json_t *items, const struct 
         api_fail(call, ERR_INVALID_ARGUMENT, error_describe(&error));
         return;
     }
-    uint64_t item_cost =
-        SEARCH_COST + (l->pattern != NULL ? PATTERN_STEP_COST * PATTERN_COST_MAX : 0);
+    uint64_t item_cost = SEARCH_COST + (l->pattern != NULL ? PATTERN_STEP_COST * PATTERN_COST_MAX : 0);
     conversion_run(call->service->env, l->pace.owner, l->total * item_cost, filter, on_filtered, l);
 }

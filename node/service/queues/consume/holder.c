@@ -14,10 +14,6 @@ enum {
     STALL_WAIT_MS = 5000,
 };
 
-/* A leader returns a lost node's messages in the order of the holders' ids. This bit puts the consumers
- * first, as when a channel closes. */
-#define POLLER_ID_BIT (UINT64_C(1) << 48)
-
 /* Messages with the same outcome. */
 struct settlement {
     struct lease_set leases;
@@ -779,7 +775,7 @@ void holder_advance(struct receiver_holder *h, enum holder_goal goal, bool is_aw
     if (goal == HOLDER_CANCEL && sm_is(&h->state, HOLDER_CANCELED) && h->owner->hands_over_on_cancel)
         send_handover(h);
     if (goal == HOLDER_LEAVE && sm_is_any(&h->state, SM_BIT(HOLDER_CANCELED) | SM_BIT(HOLDER_HANDED_OVER)) &&
-        !log_request_is_pending(&h->poll) && !h->owner->delays_detach) {
+        !log_request_is_pending(&h->poll)) {
         send_detach(h);
         sm_move(&h->state, HOLDER_DETACHING);
     }
@@ -810,7 +806,7 @@ struct receiver_holder *holder_create(struct holder_owner *owner, struct queue_l
     h->owner = owner;
     h->partition = log.partition;
     h->first_offset = log.first_offset;
-    h->id = ++r->last_id | (owner->redelivers_in_order && !owner->is_consumer ? POLLER_ID_BIT : 0);
+    h->id = ++r->last_id;
     sm_init(&h->state, &holder_type);
     list_init(&h->runs);
     list_init(&h->settlements);

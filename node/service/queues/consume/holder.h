@@ -29,7 +29,6 @@ struct holder_owner {
     int64_t max_attempts;
     uint64_t cancel_version;  /* The metadata version when the client stopped consuming. */
     bool redelivers_in_order; /* The queue has that rule. */
-    bool delays_detach;       /* Another receiver must return its messages first. */
     bool isolates_attempts;
     bool is_lost;    /* The client's connection has ended without its request. */
     bool prefetches; /* The client has not asked for each poll. */

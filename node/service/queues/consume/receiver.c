@@ -95,23 +95,9 @@ __attribute__((format(printf, 3, 4))) static void end(struct receiver *r, int st
     leave(r);
 }
 
-/* Either receiver may be NULL. */
-static void link_returns(struct receiver *earlier, struct receiver *later)
-{
-    if (earlier != NULL)
-        earlier->later = later;
-    if (later != NULL) {
-        later->earlier = earlier;
-        later->owner.delays_detach = earlier != NULL;
-        if (earlier == NULL)
-            receiver_wake(later);
-    }
-}
-
 static void free_receiver(struct receiver *r)
 {
     struct queue_router *router = r->owner.router;
-    link_returns(r->earlier, r->later);
     env_task_stop(router->env, &r->run);
     env_timer_stop(router->env, &r->quota_delay);
     env_timer_stop(router->env, &r->leave_timeout);
@@ -835,12 +821,6 @@ void receiver_end_deliveries(struct receiver *r, struct source_req *req, source_
         r->goal = HOLDER_CANCEL;
     stop_consuming(r);
     add_request(r, req, REQUEST_CANCEL, cb);
-}
-
-void receiver_return_after(struct receiver *r, struct receiver *earlier)
-{
-    if (r->owner.redelivers_in_order)
-        link_returns(earlier, r);
 }
 
 void receiver_close(struct receiver *r, struct source_req *req, source_cb cb)

@@ -157,9 +157,6 @@ void receiver_flush(struct receiver *r, struct source_req *req, source_cb cb);
 /* Ends the deliveries immediately, and calls back when the queue no longer counts the receiver as a consumer.
  * The delivered messages stay leased and can be settled. */
 void receiver_end_deliveries(struct receiver *r, struct source_req *req, source_cb cb);
-/* Makes `r` return its messages after those of `earlier`, if their queue redelivers in the order of return.
- * The caller must close both now, and name each receiver at most once in each role. */
-void receiver_return_after(struct receiver *r, struct receiver *earlier);
 /* Ends the callbacks of the options immediately. Commits the earlier settlements, returns the other delivered
  * messages with a failure each, frees the receiver, and calls back. While the node stops, the messages return
  * without a failure. `req` and `cb` may be NULL. */

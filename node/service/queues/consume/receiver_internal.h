@@ -29,17 +29,16 @@ struct receiver {
     struct env_timer quota_delay, leave_timeout;
 
     struct queue_logs logs;
-    size_t selector_bytes;             /* Its memory in each leader. */
-    uint32_t admitted_logs;            /* Those that source_admit has charged. */
-    struct receiver_holder **holders;  /* One for each log. */
-    uint32_t next_delivery;            /* The partitions take turns. */
+    size_t selector_bytes;            /* Its memory in each leader. */
+    uint32_t admitted_logs;           /* Those that source_admit has charged. */
+    struct receiver_holder **holders; /* One for each log. */
+    uint32_t next_delivery;           /* The partitions take turns. */
 
     struct list requests;    /* The source_reqs other than the poll. */
     struct source_req *poll; /* Its `position` is the number of messages that it asks for. */
     size_t poll_max_bytes;
     bool has_reported_offer; /* With options.available. */
 
-    struct receiver *earlier, *later; /* See receiver_return_after. */
     enum holder_goal goal;
     bool is_opened, is_closed;
     bool is_excused;    /* See queue_transaction_excuse. */
@@ -60,7 +59,7 @@ struct receiver {
     /* These fields belong to credit.c. */
     uint32_t unsettled;
     uint32_t unsettled_max; /* PREFETCH_MAX, or less while the user lacks the memory. */
-    bool is_rewinding; /* The credit does not count until all leased messages have returned. */
+    bool is_rewinding;      /* The credit does not count until all leased messages have returned. */
     struct prefetch_pool *pool;
     struct list pool_node;
     size_t pool_reserved, pool_polled; /* This receiver's parts of the pool's amounts. */
@@ -80,7 +79,7 @@ struct receiver {
         struct env_timer check;
         uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
         size_t awaited;       /* The messages that it waited for at the last check. */
-    } last_attempt; /* Belongs to last_attempt.c. */
+    } last_attempt;           /* Belongs to last_attempt.c. */
 
     struct {
         struct bytes entries;

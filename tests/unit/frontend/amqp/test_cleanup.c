@@ -235,30 +235,6 @@ static void test_last_consumer_returns_no_overflow_to_an_auto_delete_queue(void 
     }
 }
 
-static void test_channel_returns_messages_by_consumer_and_then_those_of_get(void **state)
-{
-    (void)state;
-    for (int kills = 0; kills < 2; kills++) {
-        start(kind_of_queue(0));
-        amqp_client_declare(&first, "jobs", "x-queue-type=quorum");
-        amqp_client_call(&first, METHOD(BASIC_QOS, .prefetch_count = 1));
-        amqp_client_publish(&first, "", "jobs", "get");
-        amqp_client_get(&first, "jobs", "get");
-        const char *const order[] = {"older", "newer", "get"};
-        for (size_t i = 0; i < 2; i++) {
-            amqp_client_consume(&first, "jobs", order[i]);
-            amqp_client_publish(&first, "", "jobs", order[i]);
-            amqp_client_delivery(&first, order[i]);
-        }
-        amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("newer")));
-        (kills ? kill_node : close_socket)();
-        run_loop_for(client_env, 10000);
-        for (size_t i = 0; i < 3; i++)
-            amqp_client_get(&second, "jobs", order[i]);
-        stop();
-    }
-}
-
 static void test_rejected_declaration_does_not_delay_cleanup(void **state)
 {
     (void)state;
@@ -307,7 +283,6 @@ int main(void)
         cmocka_unit_test(test_declaration_by_the_consumer_does_not_delay_cleanup),
         cmocka_unit_test(test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue),
         cmocka_unit_test(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue),
-        cmocka_unit_test(test_channel_returns_messages_by_consumer_and_then_those_of_get),
         cmocka_unit_test(test_rejected_declaration_does_not_delay_cleanup),
         cmocka_unit_test(test_exclusive_queue_of_live_connection_stays_locked),
         cmocka_unit_test(test_stall_that_deletes_exclusive_queue_closes_its_connection),
