@@ -159,6 +159,8 @@ static json_t *describe_node(const json_t *cluster, const json_t *node, const js
         i++;
     if (!is_running)
         return object;
+    /* A node limits the memory of each user instead of blocking all. */
+    json_object_set_new(object, "mem_alarm", json_false());
     management_copy(object, "uptime", node, "uptime_ms");
     management_copy(object, "mem_used", figures, "memory_bytes");
     management_copy(object, "mem_limit", figures, "memory_budget_bytes");
@@ -206,6 +208,23 @@ static void list_nodes(struct api_call *call)
 static void get_cluster_name(struct api_call *call)
 {
     management_respond_item(call, json_pack("{so}", "name", value_of_text(cluster_name(call))));
+}
+
+/* A result that is a string becomes the body unchanged, so it needs JSON's quotes. */
+static void get_version(struct api_call *call)
+{
+    api_respond_with(call, 200, json_string("\"" AMQP_RABBITMQ_VERSION "\""));
+}
+
+/* The question is whether the web pages log in with OAuth. */
+static void get_auth(struct api_call *call)
+{
+    management_respond_item(call, json_pack("{sb}", "oauth_enabled", false));
+}
+
+static void get_memory(struct api_call *call)
+{
+    management_respond_item(call, json_pack("{ss}", "memory", "not_available"));
 }
 
 static void put_cluster_name(struct api_call *call)
@@ -259,6 +278,10 @@ const struct api_operation management_cluster_routes[] = {
     ROUTE("GET", "/nodes/{node}", .parameters = parameters, .run = list_nodes),
     ROUTE("GET", "/cluster-name", .run = get_cluster_name),
     ROUTE("PUT", "/cluster-name", .run = put_cluster_name),
+    ROUTE("GET", "/version", .run = get_version),
+    ROUTE("GET", "/auth", .run = get_auth),
+    ROUTE("GET", "/nodes/{node}/memory", .parameters = parameters, .run = get_memory),
+    ROUTE("GET", "/nodes/{node}/memory/relative", .parameters = parameters, .run = get_memory),
     ROUTE("GET", "/whoami", .run = whoami),
     ROUTE("GET", "/feature-flags", .parameters = parameters, .run = list_features),
     ROUTE("PUT", "/feature-flags/{feature}/enable", .parameters = parameters, .run = enable_feature),

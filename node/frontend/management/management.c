@@ -64,13 +64,20 @@ static const char *name_of_status(unsigned status)
                                           : "service_unavailable";
 }
 
+static bool reads_parameter(const struct http_request *request)
+{
+    return strcmp(request->method, "GET") == 0 &&
+           fnmatch("/api/*parameters", request->path, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+}
+
 /* Clients compare the reason for a missing object with RabbitMQ's text. */
 static void translate_problem(const struct http_request *request, struct http_response *response,
                               const json_t *problem)
 {
     char allowed[HTTP_ALLOW_SIZE];
     bool is_missing_object =
-        response->status == 404 && api_route(&management_dialect, request, allowed) != NULL;
+        response->status == 404 &&
+        (api_route(&management_dialect, request, allowed) != NULL || reads_parameter(request));
     response->status = translate_status(response->status, management_error(problem));
     json_t *error = json_pack("{ss ss}", "error", name_of_status(response->status), "reason",
                               is_missing_object ? "Not Found" : management_text(problem, "detail"));

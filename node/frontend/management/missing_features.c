@@ -18,8 +18,8 @@ static void list_in_vhost(struct api_call *call)
     vhost_find(call->session, api_definition_req(call), api_vhost(call), on_vhost_found);
 }
 
-static const struct field parameters[] = {
-    PATH_NAME("vhost"), PATH_NAME("user"), PATH_NAME("component"), LIST_PARAMETERS, {0}};
+static const struct field parameters[] = {PATH_NAME("node"),      PATH_NAME("vhost"), PATH_NAME("user"),
+                                          PATH_NAME("component"), LIST_PARAMETERS,    {0}};
 
 #define EMPTY(path) ROUTE("GET", path, .parameters = parameters, .run = list_nothing)
 #define EMPTY_IN_EACH_VHOST(path)                                                                            \
@@ -37,5 +37,7 @@ const struct api_operation management_missing_feature_routes[] = {
     EMPTY_IN_EACH_VHOST("/stream/connections"),
     EMPTY_IN_EACH_VHOST("/stream/publishers"),
     EMPTY_IN_EACH_VHOST("/stream/consumers"),
+    EMPTY("/auth/attempts/{node}"),
+    EMPTY("/auth/attempts/{node}/source"),
     {0},
 };

@@ -333,6 +333,26 @@ static void test_management_lists_of_missing_features_are_empty(void **state)
     assert_non_null(strstr(scene.management.body, "quota"));
 }
 
+static void test_other_questions_about_missing_features_get_an_answer(void **state)
+{
+    (void)state;
+    static const char *const answers[][2] = {
+        {"GET /api/auth", "'oauth_enabled':false"},
+        {"GET /api/version", AMQP_RABBITMQ_VERSION},
+        {"GET /api/nodes?columns=mem_alarm", "'mem_alarm':false"},
+        {"GET /api/nodes/flotilla@1/memory", "not_available"},
+        {"GET /api/health/checks/below-node-connection-limit", "'ok'"},
+        {"GET /api/health/checks/reached-target-cluster-size", "'ok'"},
+        {"GET /api/parameters/shovel/%2F/s", "'reason':'Not Found'"},
+        {"PUT /api/parameters/shovel/%2F/s {}", "no runtime parameters"},
+    };
+    for (size_t i = 0; i < COUNT_OF(answers); i++) {
+        (void)registry_client_call(&scene.management, answers[i][0]);
+        if (strstr(scene.management.body, answers[i][1]) == NULL)
+            fail_msg("%s: %s", answers[i][0], scene.management.body);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -344,6 +364,7 @@ int main(void)
         cmocka_unit_test(test_every_known_argument_has_a_row),
         TEST(test_hints_of_an_amqp_client_read_back_but_are_not_compared),
         TEST(test_management_lists_of_missing_features_are_empty),
+        TEST(test_other_questions_about_missing_features_get_an_answer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
