@@ -133,6 +133,9 @@ class Migration:
             wait_for(lambda: count(channel, queue) == before + len(bodies))
 
     def start(self, step, *options, url=None):
+        """Accepts the risk that every quorum queue has, except for the queue `ranked`."""
+        options += tuple("--accept=queue:%s:priority-order" % (queue["name"] + " (vhost %s)" % queue["vhost"] * (queue["vhost"] != "/"))
+                         for queue in self.api("GET", "queues?disable_stats=true") if queue["type"] == "quorum" and queue["name"] != "ranked")
         return subprocess.Popen(["flotilla", "migrate", step, url or self.source.https, "--source-user", "mover", "--source-ca-file",
                                  self.source.ca, "--json", *self.accepted, *options], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                 stderr=subprocess.PIPE, text=True, env=dict(self.cluster.environment, FLOTILLA_SOURCE_PASSWORD="secret"))
@@ -341,17 +344,21 @@ def test_parts_that_both_protocols_have_move_without_risk(m):
         expect(take(channel, "both", 1)[0][1]["app_id"], "app")
 
 
-def test_properties_that_only_flotilla_obeys_are_risks(m):
-    cases = {"ranked": ("priority-order", {"priority": 3}), "reserved": ("reserved-headers", {"headers": {"flotilla-ttl": "1"}})}
+def test_quorum_queue_is_a_risk_even_without_messages(m):
+    m.fill("ranked", [], QUORUM)
+    m.expect_stop("queue:ranked:priority-order")
+    m.accept("queue:ranked:priority-order")
+
+
+def test_headers_that_only_flotilla_obeys_are_a_risk(m):
+    risk = "queue:reserved:reserved-headers"
     with m.old() as channel:
         channel.confirm_delivery()
-        for queue, (_, properties) in cases.items():
-            m.fill(queue, [b"plain"], QUORUM)
-            channel.basic_publish("", queue, b"", pika.BasicProperties(**properties))
-    risks = {"queue:%s:%s" % (queue, case[0]) for queue, case in cases.items()}
-    m.expect_stop(*risks)
-    expect(open_risks(m.run("cutover", "--yes", *("--accept=queue:%s:unread" % queue for queue in cases), status=1)), risks)
-    m.run("cutover", "--yes", *("--accept=" + risk for risk in risks))
+        m.fill("reserved", [b"plain"], QUORUM)
+        channel.basic_publish("", "reserved", b"", pika.BasicProperties(headers={"flotilla-ttl": "1"}))
+    m.expect_stop(risk)
+    expect(open_risks(m.run("cutover", "--yes", "--accept=queue:reserved:unread", status=1)), {risk})
+    m.run("cutover", "--yes", "--accept=" + risk)
 
 
 def test_stopped_cutovers_use_up_no_attempts_and_report_order(m):

@@ -148,8 +148,11 @@ static void test_every_queue_setting_that_differs_is_a_risk(void **state)
 static json_t *survey(json_t *definitions)
 {
     struct rabbitmq_translation t = rabbitmq_translate(definitions, NULL);
+    json_t *exchanges = json_pack("{sO*}", "first", json_array_get(cli_member(definitions, "exchanges"), 0));
     rabbit_survey_report_risks(&(struct rabbit_survey){&m, .definitions = definitions, .findings = t.report,
+                                                       .exchanges_by_key = exchanges,
                                                        .queues = cli_member(definitions, "queues")});
+    json_decref(exchanges);
     json_decref(definitions);
     json_decref(t.report);
     return t.document;
@@ -186,6 +189,11 @@ static void test_unknown_definitions_are_risks(void **state)
         {"'queues': [{'name': 'q', 'arguments': {'x-message-ttl': 9}, 'messages': 1}]",
          "queue:q:message-age"},
         {"'queues': [{'name': 'q', 'arguments': {'x-queue-mode': 'lazy'}}]", ""},
+        {"'queues': [{'name': 'q', 'type': 'quorum', 'arguments': {}}]", "queue:q:priority-order"},
+        {"'exchanges': [{'name': 'e', 'type': 'x-consistent-hash'}]", "exchange:e:hash"},
+        {"'exchanges': [{'name': 'e', 'type': 'x-delayed-message', 'messages_delayed': 0, "
+         "'arguments': {'x-delayed-type': 'topic'}}]",
+         "exchange:e:routed-early"},
         {"'exchanges': [{'name': 'e', 'type': 'x-future'}]", "exchange:e:unsupported"},
         {"'policies': [{'name': 'p', 'pattern': 'a++', 'definition': {'max-length': 1}}]",
          "policy:p:invalid"},

@@ -24,7 +24,7 @@ enum {
     SEQUENCE,
     VALUE
 };
-enum { PRIORITY_FIELD = 1, HEADER_TTL_FIELD, FIRST_ACQUIRER_FIELD, CODE_TIMESTAMP = 0x83 };
+enum { HEADER_TTL_FIELD = 2, FIRST_ACQUIRER_FIELD, CODE_TIMESTAMP = 0x83 };
 
 /* The format codes of the types that AMQP 0-9-1 has too. */
 #define STRINGS   "\xa1\xb1"
@@ -95,12 +95,6 @@ static void examine_properties(struct message_traits *t, const struct amqp1_fiel
             add_loss(t, properties[i].name);
 }
 
-uint64_t content_priority_bit(int64_t priority)
-{
-    enum { DEFAULT_PRIORITY = 4 };
-    return UINT64_C(1) << (priority < 0 ? DEFAULT_PRIORITY : min_i64(priority, 63));
-}
-
 void content_examine(struct message_traits *t, const void *message, size_t size)
 {
     struct amqp1_field section, annotations = {0}, header[FIRST_ACQUIRER_FIELD + 1] = {0};
@@ -130,8 +124,6 @@ void content_examine(struct message_traits *t, const void *message, size_t size)
     t->was_returned = amqp1_field_number(&header[FIRST_ACQUIRER_FIELD]) == 0 && attempts.code != 0;
     if (t->was_returned)
         t->attempts = max_u64(t->attempts, amqp1_field_number(&attempts));
-    t->priorities |= content_priority_bit(
-        header[PRIORITY_FIELD].code != 0 ? (uint8_t)amqp1_field_number(&header[PRIORITY_FIELD]) : -1);
     t->has_ttl |= header[HEADER_TTL_FIELD].code != 0;
 }
 
@@ -161,21 +153,13 @@ bool content_report_loss(struct migration *m, const json_t *queue, const char *p
         part);
 }
 
-bool content_report_effects(const struct rabbit_survey *s, const json_t *queue, bool has_reserved_header,
-                            uint64_t priorities)
+bool content_report_reserved_headers(struct migration *m, const json_t *queue)
 {
     char title[QUEUE_KEY_SIZE];
-    bool is_accepted =
-        !has_reserved_header || migrate_risk(s->m, "queue", queue_title(queue, title), "reserved-headers",
-                                             "messages have headers " HEADER_RESERVED_PREFIX
-                                             "*, which RabbitMQ ignores. Flotilla removes or obeys them, so "
-                                             "these messages may be delayed or expire");
-    if ((priorities & (priorities - 1)) != 0 && queue_has_type(queue, "quorum") &&
-        strverscmp(cli_member_text(s->overview, "rabbitmq_version"), "4.3") < 0)
-        is_accepted &= migrate_risk(s->m, "queue", queue_title(queue, title), "priority-order",
-                                    "its messages have different priorities. Flotilla delivers strictly by "
-                                    "priority, which quorum queues do only since RabbitMQ 4.3");
-    return is_accepted;
+    return migrate_risk(m, "queue", queue_title(queue, title), "reserved-headers",
+                        "messages have headers " HEADER_RESERVED_PREFIX
+                        "*, which RabbitMQ ignores. Flotilla removes or obeys them, so "
+                        "these messages may be delayed or expire");
 }
 
 static bool report_unread(const struct rabbit_survey *s, const json_t *queue, const char *reason)
@@ -235,7 +219,8 @@ static bool read_all(struct inspection *n)
         rabbit_report_waiting(n->survey, n->queue);
     for (size_t i = 0; i < n->traits.loss_count; i++)
         content_report_loss(n->survey->m, n->queue, n->traits.losses[i]);
-    content_report_effects(n->survey, n->queue, n->traits.has_reserved_header, n->traits.priorities);
+    if (n->traits.has_reserved_header)
+        content_report_reserved_headers(n->survey->m, n->queue);
     return true;
 }
 

@@ -21,7 +21,6 @@ struct message_traits {
     const char *losses[CONTENT_LOSSES_MAX];
     size_t loss_count;
     bool has_ttl, has_reserved_header;
-    uint64_t priorities;   /* See content_priority_bit. */
     uint64_t attempts;     /* The highest number of earlier deliveries that a quorum queue has reported. */
     bool was_returned;     /* A quorum queue has delivered the latest message before. */
     int64_t stream_offset; /* Of the latest message, or -1. */
@@ -31,12 +30,8 @@ void content_examine(struct message_traits *traits, const void *message, size_t 
 
 /* Reports that messages of the queue would lose a part. Returns true if the user has accepted that. */
 bool content_report_loss(struct migration *m, const json_t *queue, const char *part);
-/* Returns the bit of a priority in a set of them. A negative one is absent. */
-uint64_t content_priority_bit(int64_t priority);
-/* Reports the risks of reserved headers and of a set of priorities, which Flotilla obeys unlike RabbitMQ.
- * Returns true if there is none, or if they are accepted. */
-bool content_report_effects(const struct rabbit_survey *s, const json_t *queue, bool has_reserved_header,
-                            uint64_t priorities);
+/* Works alike for reserved headers, which Flotilla obeys unlike RabbitMQ. */
+bool content_report_reserved_headers(struct migration *m, const json_t *queue);
 /* Returns false, after reporting a risk, if reading the queue's messages could destroy some. */
 bool content_is_readable(const struct rabbit_survey *s, const json_t *queue);
 /* Checks the next window of a guarded quorum queue. Returns the number of messages that need no further

@@ -243,8 +243,6 @@ enum conversion_result converter_run(struct converter *c, const struct rabbit_de
     }
     if (amqp_import_message(&c->import, &content, text_of(&d->body), &c->import_error) != 0)
         return reject(c, error_describe(&c->import_error));
-    if (!message_header_number(message_header(&c->import.record, HEADER_PRIORITY), &c->priority))
-        c->priority = -1;
     build_message(c, d, &content, origin == FROM_RESCUE);
     return CONVERTED;
 }

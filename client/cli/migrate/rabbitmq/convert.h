@@ -28,7 +28,6 @@ struct converter {
     const char *reason;    /* For CONVERSION_REJECTED. */
     bool is_from_amqp1;    /* RabbitMQ has put encoded sections of AMQP 1.0 into the body or the headers. */
     bool has_ttl, has_reserved_header;
-    int64_t priority; /* -1 if the message has none. */
 
     struct amqp_import import; /* These fields are private. */
     struct error import_error;

@@ -61,9 +61,8 @@ struct mover {
     int64_t end_offset;   /* Where a stream ended when its copy began, or INT64_MAX unless it has grown. */
     /* The capacity that the target queue is known to have left. Negative once it is used up. */
     int64_t free_messages, free_bytes;
-    int64_t checked;     /* The messages that are left in the window of a quorum queue (content.h). */
-    bool splits_window;  /* The latest batch was only a part of that window. */
-    uint64_t priorities; /* Those of the messages so far; see content_priority_bit. */
+    int64_t checked;    /* The messages that are left in the window of a quorum queue (content.h). */
+    bool splits_window; /* The latest batch was only a part of that window. */
     bool is_stopped;
     bool has_unknown; /* A message may have been stored without a confirmation. */
 
@@ -201,8 +200,7 @@ static bool may_move(struct mover *v, enum delivery_origin origin)
 {
     const struct converter *c = &v->converter;
     char title[QUEUE_KEY_SIZE];
-    v->priorities |= content_priority_bit(c->priority);
-    if (!content_report_effects(v->survey, v->queue, c->has_reserved_header, v->priorities))
+    if (c->has_reserved_header && !content_report_reserved_headers(v->m, v->queue))
         return false;
     if (c->is_from_amqp1 && !content_report_loss(v->m, v->queue, CONTENT_BODY))
         return false;
@@ -554,7 +552,6 @@ static void move_queue(struct mover *v)
     bool is_first_visit = json_object_size(v->outcome) == 0;
     v->progress = cutover_journal_get(v->journal, v->key);
     v->held = 0;
-    v->priorities = 0;
     v->checked = is_first_visit ? cli_member_integer(v->queue, "checked") : 0;
     v->first_offset = -1;
     v->is_stopped = v->has_unknown = false;

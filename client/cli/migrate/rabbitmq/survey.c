@@ -330,6 +330,17 @@ void rabbit_report_waiting(const struct rabbit_survey *s, const json_t *queue)
         rabbit_report_times(s->m, queue);
 }
 
+/* The backlog cannot show which priorities the publishers will use, so every quorum queue has this risk. */
+static void report_priorities(const struct rabbit_survey *s, const char *title)
+{
+    const bool is_strict = strverscmp(cli_member_text(s->overview, "rabbitmq_version"), "4.3") >= 0;
+    migrate_risk(s->m, "queue", title, "priority-order", "%s",
+                 is_strict ? "if its publishers set priorities below 4, those messages no longer wait for "
+                             "the others, because the priorities 0 to 4 are equal in Flotilla"
+                           : "if its publishers set priorities above 4, Flotilla delivers strictly by those, "
+                             "so a backlog of them holds up all other messages");
+}
+
 static void report_queue_risks(const struct rabbit_survey *s, const json_t *queue)
 {
     char title[QUEUE_KEY_SIZE];
@@ -342,6 +353,8 @@ static void report_queue_risks(const struct rabbit_survey *s, const json_t *queu
         return;
     }
     report_extensions(s->m, queue, title);
+    if (queue_has_type(queue, "quorum"))
+        report_priorities(s, title);
     if (!rabbit_is_version_4(s) && queue_has_type(queue, "quorum") && !has_key(s, queue, "delivery-limit"))
         migrate_risk(s->m, "queue", title, "delivery-limit",
                      "it gets the default limit of RabbitMQ 4, which is 20");
@@ -365,6 +378,10 @@ void rabbit_survey_report_risks(const struct rabbit_survey *s)
             migrate_risk(
                 s->m, "exchange", queue_title(item, title), "delayed",
                 "no client can read the messages that it delays; repeat the cutover when they are due");
+        if (has(item, "type", "x-delayed-message"))
+            migrate_risk(s->m, "exchange", queue_title(item, title), "routed-early",
+                         "Flotilla routes a message at the start of its delay, so a queue that is bound or "
+                         "created again during the delay does not get it");
         if (has(item, "type", "x-consistent-hash") ||
             has(item, "arguments.x-delayed-type", "x-consistent-hash"))
             migrate_risk(s->m, "exchange", queue_title(item, title), "hash",
@@ -442,6 +459,10 @@ static void report_queue(const struct rabbit_survey *s, const json_t *queue)
         report_messages(s, queue, title);
     if (queue_has_type(queue, "stream"))
         return;
+    if (rabbit_is_version_4(s) && has_key(s, queue, "dead-letter-exchange"))
+        migrate_note(
+            s->m, MIGRATE_DIFFERS, "queue", title,
+            "the counts in x-death continue when a client publishes a dead letter again, as in RabbitMQ 3");
     if (cli_member_integer(queue, "consumers") > 0)
         migrate_note(s->m, MIGRATE_ACTION, "queue", title, "it has consumers; stop them before the cutover");
     if (cli_member_integer(queue, "messages_unacknowledged") > 0)
