@@ -62,6 +62,15 @@ class Repetitions(unittest.TestCase):
             run = self.start(original, flotilla).finish()
             self.assertIs(confirm(run, lambda *_: self.start("ab", "ab")), None if flotilla == "ab" else run)
 
+    def test_sequence_continues_only_after_a_difference_that_its_session_explains(self):
+        class Explaining(Scripted):
+            def explain(self, fields):
+                return fields[0].actual == ["x"] and "known"
+
+        for flotilla, known, step_count in ("x", {"known": 3}, 3), ("y", {}, 1), ("!", {}, 1):
+            run = Run(Explaining, ("a", flotilla), [["close", {}]] * 3, Pace(0, 0)).finish()
+            self.assertEqual((run.known, run.step_count, bool(run.fields)), (known, step_count, not known))
+
     def test_step_waits_for_late_brokers(self):
         run = self.start("- ab", "- - a ab", converge_s=600).finish()
         self.assertEqual((run.fields, run.message_count), ([], 2))

@@ -22,6 +22,25 @@ def describe(events):
     return dict(messages=Messages(body for body, _ in events), details=dict(enumerate(details for _, details in events)))
 
 
+def describe_properties(properties):
+    """The time of a death differs, but not its type."""
+    headers = properties.headers and dict(properties.headers)
+    deaths = [death | {"time": type(death["time"]).__name__} for death in (headers or {}).pop("x-death", [])]
+    details = vars(properties) | dict(headers=headers, deaths=deaths)
+    return details | (dict(dead_letter_delivery_count=headers.pop("x-delivery-count", None)) if deaths else {})
+
+
+def describe_return(method, properties, body):
+    return summary_of(body), dict(describe_properties(properties), reply=(method.reply_code, method.reply_text),
+                                  route=(method.exchange, method.routing_key))
+
+
+def describe_error(scope, error):
+    """Applications search the texts about missing and locked objects. The others agree only in the name of their code."""
+    is_searched = error.reply_code in (404, 405)
+    return scope + " closed", error.reply_code, error.reply_text.partition("'/'" if is_searched else " - ")[0]
+
+
 class Client:
     """One connection with one channel, which has confirms or transactions. The methods from `declare_queue` on are the steps."""
 
@@ -40,7 +59,7 @@ class Client:
         self.channel = self.connection.channel()
         if self.is_transactional:
             self.channel.tx_select()
-            self.channel.add_on_return_callback(lambda *message: self.events["returned"].append((summary_of(message[3]), {})))
+            self.channel.add_on_return_callback(lambda *message: self.events["returned"].append(describe_return(*message[1:])))
         else:
             self.channel.confirm_delivery()
         self.channel.add_on_cancel_callback(lambda frame: self.on_cancelled(frame.method.consumer_tag))
@@ -48,7 +67,8 @@ class Client:
         self.holders = {}  # Maps a delivery tag to its consumer's tag, or to None for basic.get.
         self.unacknowledged = {}  # Maps (queue, body) to delivery tags, because the order across queues is arbitrary.
         self.settled = []  # The items that the open transaction has taken from `unacknowledged`.
-        self.postponed = []  # The arguments of its publishes.
+        self.published = []  # The arguments of its publishes.
+        self.met = set()  # The known differences that last as long as the channel.
         self.has_requeued = False
         self.prefetch = self.global_prefetch = 0
         self.side_queue = None
@@ -63,16 +83,16 @@ class Client:
         """Returns the reply."""
         try:
             return getattr(self, method)(**arguments)
-        except pika.exceptions.UnroutableError:
-            return "returned"
+        except pika.exceptions.UnroutableError as error:
+            return {"returned": describe([describe_return(each.method, each.properties, each.body) for each in error.messages])}
         except pika.exceptions.NackError:
             return "nacked"
         except pika.exceptions.ChannelClosedByBroker as error:
             self.open_channel()
-            return "channel closed", error.reply_code
+            return describe_error("channel", error)
         except pika.exceptions.ConnectionClosedByBroker as error:
             self.connect()
-            return "connection closed", error.reply_code
+            return describe_error("connection", error)
 
     def poll(self):
         try:
@@ -92,13 +112,10 @@ class Client:
         if not auto_ack:
             self.unacknowledged.setdefault((queue, summary_of(body)), []).append(method.delivery_tag)
             self.holders[method.delivery_tag] = getattr(method, "consumer_tag", None)
-        is_quorum = self.declared.get(queue, {}).get("x-queue-type") == "quorum"
-        headers = dict(properties.headers or {})
-        deaths = [death | {"time": None} for death in headers.pop("x-death", [])]
-        return summary_of(body), {"route": queue != SIDE and (method.exchange, method.routing_key), "deaths": deaths, "headers": headers,
-                                  "expiration": properties.expiration,
-                                  "returns": is_quorum and not deaths and headers.get("x-delivery-count"),
-                                  "is_dead_letter_redelivered" if deaths else "is_redelivered": method.redelivered}
+        details = describe_properties(properties)
+        return summary_of(body), details | {"route": queue != SIDE and (method.exchange, method.routing_key),
+                                            "consumer_tag": getattr(method, "consumer_tag", "").partition(".")[0],
+                                            "is_dead_letter_redelivered" if details["deaths"] else "is_redelivered": method.redelivered}
 
     def held(self):
         """Returns the queue and the consumer's tag of each message that the broker counts as unacknowledged."""
@@ -119,7 +136,7 @@ class Client:
         return 0 < self.global_prefetch <= sum(holder is not None for _, holder in self.held())
 
     def has_uncommitted(self):
-        return bool(self.settled or self.postponed)
+        return bool(self.settled or self.published)
 
     def message_at(self, index):
         return sorted(self.unacknowledged)[index % len(self.unacknowledged)]
@@ -167,8 +184,12 @@ class Client:
         unbind(self.name(destination), self.name(exchange), key, self.with_names(arguments))
 
     def publish(self, exchange, key, label, size=0, mandatory=False, **properties):
+        if self.is_transactional:
+            self.published.append(dict(properties, exchange=exchange, key=key))
         self.channel.basic_publish(self.name(exchange), key if exchange else self.name(key), body_of(label, size),
-                                   pika.BasicProperties(delivery_mode=2, **properties), mandatory)
+                                   pika.BasicProperties(**{"delivery_mode": 2} | properties), mandatory)
+        if self.is_transactional:
+            self.synchronize()
 
     def fill(self, queue, label, count, size):
         """Waits only for the confirm of the last message."""
@@ -234,19 +255,17 @@ class Client:
         self.unacknowledged.clear()
         self.channel.basic_recover(requeue=True)
 
-    def end_transaction(self, end, messages):
-        self.postponed, self.settled, self.has_requeued = [], [], False
-        for arguments in messages:
-            self.publish(**arguments)
+    def end_transaction(self, end):
+        self.published, self.settled, self.has_requeued = [], [], False
         end()
 
     def commit(self):
-        self.end_transaction(self.channel.tx_commit, self.postponed)
+        self.end_transaction(self.channel.tx_commit)
 
     def rollback(self):
         for key, tags in self.settled:
             self.unacknowledged[key] = sorted(self.unacknowledged.get(key, []) + tags)
-        self.end_transaction(self.channel.tx_rollback, [message for message in self.postponed if not message["exchange"]])
+        self.end_transaction(self.channel.tx_rollback)
 
     def close_channel(self, is_transactional=False):
         """The argument applies to the next channels."""

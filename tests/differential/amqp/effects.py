@@ -25,6 +25,8 @@ def count_step(session, client, method, arguments):
                          "headers exchange": arguments.get("exchange_type") == "headers",
                          "binding on a death header": method == "bind" and is_on_death_header(table)})
     add(effective, session, {method: method in ("commit", "rollback") and client.has_uncommitted()})
+    if method == "publish" and not (arguments["exchange"] or client.is_transactional or arguments.get("expiration")):
+        session.backlogs[arguments["key"]] = session.ready(arguments["key"])
     if method == "bind":
         session.bindings.setdefault((arguments["exchange"], arguments["destination"]), []).append(table)
 
@@ -58,7 +60,12 @@ def count_message(session, queue, details):
 
 
 def count_deliveries(session):
-    """Follows a step. A choice among consumers has had an effect if one that had room did not get the message."""
+    """Follows a step. A choice among consumers has had an effect if one that had room did not get the message, and a
+    length limit if a further message has left a backlog of that length unchanged."""
+    while session.backlogs:
+        queue, before = session.backlogs.popitem()
+        is_at_limit = before and before == session.ready(queue) and before in session.settings(queue, "max-length")
+        add(effective, session, {"policy with max-length": is_at_limit and session.argument(queue, "max-length") is None})
     for client in session.clients:
         for queue, waiting in session.had_room.items():
             for details in filter(None, (details for _, details in client.events.get(queue, ()))):

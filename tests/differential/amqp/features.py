@@ -2,20 +2,21 @@
 label and a value, and RabbitMQ supplies the expected values."""
 import collections
 import datetime
+import decimal
 import time
 import uuid
 
 import pika
 import pika.exceptions
 
+import differences
+from client import describe_properties
 from lockstep.exemptions import Messages, differing
+from lockstep.sequences import without_name
 
 STREAM = {"x-queue-type": "stream"}
 QUIET_S = 0.4
 ARRIVAL_TIMEOUT_S = 20
-
-# Flotilla rejects what RabbitMQ accepts and then ignores. docs/reference/amqp.md lists these.
-REJECTED = {"consume exclusively": 406, "delete if unused": 406, "delete if empty": 406}
 
 
 class Broker:
@@ -180,8 +181,8 @@ def stream_routing(broker):
     yield "offsets", reader.offsets(3)
     for method, properties, body in reader.messages:
         route = [text.removeprefix(broker.prefix) for text in (method.exchange, method.routing_key)]
-        yield "message " + body.decode(), (route, method.redelivered, properties.message_id, properties.priority,
-                                           properties.headers.get("n"), properties.headers.get("x-first-death-reason"))
+        yield "message " + body.decode(), without_name(
+            dict(describe_properties(properties), route=route, is_redelivered=method.redelivered), broker.prefix)
 
 
 def stream_filters(broker):
@@ -244,16 +245,36 @@ def priorities(broker):
         yield "order up to %d" % limit, broker.drain(queue)
 
 
+def normal_priorities(broker):
+    queue = broker.queue("q", {"x-queue-type": "quorum"})
+    for priority in 0, None, 4, 1, 0, 3:
+        broker.publish(queue, priority, priority=priority)
+    yield "order", broker.drain(queue)
+
+
 def header_types(broker):
     exchange = broker.exchange("x", "headers")
-    tables = [{"n": value} for value in (7, "7", b"7", True, "true", None)] + [{"type": "t"}, {"type": None}, {"content-type": "t"}]
-    queues = [broker.queue("q%d" % i) for i in range(len(tables))]
-    for queue, table in zip(queues, tables):
+    values = 7, "7", b"7", True, "true", None, 7.0, 1.5, "1.5", decimal.Decimal(7), 7000, 9, [7], {"a": 7}
+    tables = [{"n": value} for value in values] + [{"type": "t"}, {"type": None}, {"content-type": "t"}]
+    # RabbitMQ misses equal timestamps, as the reference states, so the bindings have other ones than the messages.
+    bound, sent = ([{"n": datetime.datetime.fromtimestamp(seconds, datetime.timezone.utc)} for seconds in each] for each in ((9, 7000), (7, 8)))
+    queues = [broker.queue("q%d" % i) for i in range(len(tables + bound))]
+    for queue, table in zip(queues, tables + bound):
         broker.channel.queue_bind(queue, exchange, "", table | {"x-match": "all-with-x"})
-    for table in tables:
+    for table in tables + sent:
         broker.publish("", table, exchange, headers=table, type="t", content_type="t")
-    for queue, table in zip(queues, tables):
+    for queue, table in zip(queues, tables + bound):
         yield "binding %r" % table, broker.drain(queue)
+
+
+def declarations(broker):
+    arguments = {"x-max-priority": 2, "x-delivery-limit": 2, "x-dead-letter-strategy": "at-most-once", "x-queue-mode": "lazy", "x-queue-version": 2,
+                 "x-overflow": "reject-publish-dlx", "x-quorum-initial-group-size": 1, "x-consumer-timeout": 100000, "x-expires": 0,
+                 "x-message-ttl": -1, "x-max-length": "1", "x-dead-letter-routing-key": "k"}
+    for kind in "classic", "quorum":
+        for name, value in arguments.items():
+            yield "%s with %s" % (kind, name), broker.attempt(
+                lambda c: c.queue_declare(broker.prefix + kind + name, durable=True, arguments={"x-queue-type": kind, name: value}))
 
 
 def expiry_while_held(broker):
@@ -283,7 +304,7 @@ def unlimited_requeue(broker):
 
 
 SCENARIOS = [stream_declarations, stream_errors, stream_offsets, stream_credit, stream_routing, stream_filters, hash_errors, hash_routing,
-             priorities, header_types, expiry_while_held, unlimited_requeue]
+             priorities, normal_priorities, header_types, declarations, expiry_while_held, unlimited_requeue]
 
 
 def observe(urls):
@@ -292,6 +313,5 @@ def observe(urls):
 
 def compare(expected, observed):
     """Returns a text for each difference between two results of `observe`."""
-    wanted = {label: REJECTED.get(label.split(": ", 1)[1], 406 if value == 541 else value)  # RabbitMQ crashes on some invalid values.
-              for label, value in expected.items()}
-    return ["%s: expected %r, but Flotilla has %r" % field[:3] for field in differing("features", wanted, observed)]
+    wanted = {label: 406 if value == 541 else value for label, value in expected.items()}  # RabbitMQ crashes on some invalid values.
+    return ["%s: expected %r, but Flotilla has %r" % field[:3] for field in differing("features", wanted, observed, differences.FEATURES)]

@@ -1,7 +1,7 @@
 """Draws the steps for four clients, three queues, two exchanges and three policies."""
 from client import EXCHANGES, QUEUES
 from lockstep.session import BaseGenerator
-from session import COUNT, LONG_TTL_MS, SHORT_TTL_MS
+from session import COUNT, LONG_TTL_MS, NORMAL_PRIORITY, SHORT_TTL_MS
 
 KEYS = ("a", "a.b", "b")
 PATTERNS = KEYS + ("a.*", "#")
@@ -12,14 +12,16 @@ POLICIES = ("low", "high", "operator")
 WEIGHTS = dict(declare_queue=6, delete_queue=0.7, purge=1, declare_exchange=3, delete_exchange=0.5, bind=7, unbind=1.5, publish=35,
                consume=10, cancel=3, get=4, ack=8, ack_all=1, ack_unknown=0.2, reject=12, recover=1, close_channel=1,
                close_connection=1, drop_connection=1)
+PROPERTIES = dict(content_type=("text/plain",), content_encoding=("gzip", ""), delivery_mode=(None, 1), correlation_id=("c",), reply_to=("r",),
+                  message_id=("m",), timestamp=(0, 2**40), type=("t",), user_id=("guest",), app_id=("a",), cluster_id=("c",))
+OTHER_HEADERS = {"ratio": (1.5,), "flag": (True, None), "type": ("t",), "list": ([], [1, "a"]), "table": ({"a": {"b": 2**40}},), "CC": (["b"],),
+                 "BCC": (["a"],)}
 
 
 class Generator(BaseGenerator):
     """Most declarations repeat the one that the seed has chosen for the name; the others conflict with it.
 
-    Even seeds have quorum queues, and therefore neither priorities (QUORUM_PRIORITIES) nor conditional deletions and a global prefetch,
-    which RabbitMQ rejects. A sequence has either dead letters or queues that reject messages (FULL_TARGET), and either priorities or
-    TTLs that end (TIME_OF_EXPIRY).
+    Even seeds have quorum queues. The inputs of the known differences are rare, because a sequence loses its state at each.
 
     RabbitMQ leaves open the order of messages that different processes send to a queue. So only one queue, the `source`, has both a
     dead-letter exchange and limits that remove messages. It has no bindings, and its consumers have their own clients."""
@@ -29,7 +31,8 @@ class Generator(BaseGenerator):
         self.has_quorum = seed % 2 == 0
         self.has_dead_letters = self.chance(0.75)
         self.has_transactions = self.has_dead_letters and not has_faults and self.chance(0.5)
-        self.has_priorities = not self.has_quorum and self.chance(0.4)
+        self.has_priorities = self.chance(0.4)
+        self.priorities = (None, 0, 1, 2, NORMAL_PRIORITY) + (5, 9) * self.chance(0.3)
         self.source, worker = self.random.sample(QUEUES[:2], 2) if self.has_dead_letters else (None, None)
         self.with_dead_letters = {self.source, worker if self.chance(0.8) else None}
         self.with_limits = set(QUEUES) - self.with_dead_letters | {self.source}
@@ -38,9 +41,11 @@ class Generator(BaseGenerator):
         self.weights = dict(WEIGHTS)
         if self.has_transactions:
             self.weights |= dict(commit=10, rollback=3)
+        if not has_faults:
+            self.weights |= dict(read_definitions=1.5)
         if not has_faults and self.chance(0.6):
             self.weights |= dict(set_policy=5, delete_policy=1.5)
-        if not has_faults and not self.has_quorum and self.chance(0.6):
+        if not has_faults and self.chance(0.1 if self.has_quorum else 0.6):
             self.weights |= dict(set_global_prefetch=5, occupy=3)
         self.queues = {queue: self.draw_queue(queue) for queue in QUEUES}
         self.exchanges = {exchange: self.draw_exchange() for exchange in EXCHANGES}
@@ -51,14 +56,15 @@ class Generator(BaseGenerator):
             self.queues[QUEUES[-1]] = dict(durable=True, arguments={"x-queue-type": "quorum" if self.has_quorum else "classic"})
 
     def draw_ttl(self, may_be_short):
-        return LONG_TTL_MS if self.has_faults or self.has_priorities else self.choose(0, LONG_TTL_MS, SHORT_TTL_MS if may_be_short else 0)
+        return LONG_TTL_MS if self.has_faults else self.choose(0, LONG_TTL_MS, SHORT_TTL_MS if may_be_short else 0)
 
     def draw_settings(self, queues, probability):
         """Returns keys of a policy that suit all of the queues."""
         settings = {}
         if self.with_limits >= set(queues):
-            if self.chance(probability) and (self.has_dead_letters or not self.has_quorum):
-                settings |= {"max-length": self.choose(1, 3), "overflow": "drop-head" if self.has_dead_letters else "reject-publish"}
+            if self.chance(probability * (0.3 if self.has_quorum and not self.has_dead_letters else 1)):
+                drops = self.has_dead_letters and (self.source in queues or self.chance(0.8))
+                settings |= {"max-length": self.choose(1, 3), "overflow": "drop-head" if drops else "reject-publish"}
             if self.chance(probability * (1.2 if self.source in queues else 0.4)):
                 settings["message-ttl"] = self.draw_ttl(queues == [self.delay_queue])
         if self.with_dead_letters >= set(queues) and self.chance(0.8):
@@ -72,7 +78,7 @@ class Generator(BaseGenerator):
         arguments["x-queue-type"] = "quorum" if kind == "quorum" else "classic"
         if kind == "quorum" and self.chance(0.4):
             arguments["x-delivery-limit"] = self.choose(1, -1) if queue in self.with_limits else -1
-        if self.has_priorities and self.chance(0.7):
+        if self.has_priorities and kind != "quorum" and self.chance(0.7):
             arguments["x-max-priority"] = 2
         if self.chance(0.3):
             arguments["x-single-active-consumer"] = True
@@ -102,8 +108,10 @@ class Generator(BaseGenerator):
             route["expiration"] = str(self.draw_ttl(not route["exchange"]) if may_expire else LONG_TTL_MS)
         # A large message can fill a consumer's window, and the rest of a burst would then race with a length limit.
         has_bursts = self.has_dead_letters and not self.has_faults
-        return dict(route, label=self.label(), size=self.size() * (not has_bursts), mandatory=self.chance(0.5), headers=self.draw_headers(HEADERS),
-                    priority=self.choose(None, 1, 2) if self.has_priorities else None)
+        headers = self.draw_headers(HEADERS) | (self.draw_headers(OTHER_HEADERS) if self.chance(0.3) else {})
+        return dict(route, label=self.label(), size=self.size() * (not has_bursts), mandatory=self.chance(0.5),
+                    headers=headers if self.chance(0.9) else self.choose(None, {}), **self.draw_headers(PROPERTIES),
+                    priority=self.choose(*self.priorities) if self.has_priorities else None)
 
     def draw_policy(self):
         name = self.choose(*POLICIES)
@@ -120,7 +128,7 @@ class Generator(BaseGenerator):
         if method == "declare_exchange":
             return dict(exchange=exchange, **(self.draw_exchange() if self.chance(0.1) else self.exchanges[exchange]))
         if method == "delete_queue":
-            return dict(queue=queue, **({} if self.has_quorum else dict(if_unused=self.chance(0.3), if_empty=self.chance(0.3))))
+            return dict(queue=queue, if_unused=self.chance(0.3), if_empty=self.chance(0.3))
         if method == "delete_exchange":
             return dict(exchange=exchange, if_unused=self.chance(0.5))
         if method in ("bind", "unbind"):
@@ -128,7 +136,7 @@ class Generator(BaseGenerator):
         if method == "publish":
             return self.draw_publish(queue, exchange)
         if method == "consume":
-            return dict(queue=queue, prefetch=self.choose(0, 1, 1, 1, 3), auto_ack=self.chance(0.15), priority=self.choose(0, 0, -1, 1, 2))
+            return dict(queue=queue, prefetch=self.choose(0, 1, 1, 1, 3, *[None] * 10 * ("occupy" in self.weights)), auto_ack=self.chance(0.15), priority=self.choose(0, 0, -1, 1, 2))
         if method == "get":
             return dict(queue=queue, auto_ack=self.chance(0.3))
         if method in ("ack", "reject"):
@@ -148,6 +156,8 @@ class Generator(BaseGenerator):
         queue = self.choose(*QUEUES, *[self.favorite] * 2, self.source or self.favorite)
         if method == "set_policy":
             return [method, self.draw_policy()]
+        if method == "read_definitions":
+            return [method, {}]
         if method == "delete_policy":
             return [method, dict(name=self.choose(*POLICIES))]
         if method == "consume" and queue == self.delay_queue:

@@ -1,5 +1,6 @@
 """The command line of a protocol's random sequences."""
 import argparse
+import collections
 import concurrent.futures
 import contextlib
 import json
@@ -134,11 +135,13 @@ class Comparison:
         shortest = [min(found.values(), key=lambda run: len(run.done)) for found in kinds.values()]
         for kind, run in zip(kinds, self.each(lambda run: shrink(run, self.start, options.shrink), shortest)):
             self.problems.append("%s (%s):\n%s" % (kind, ", ".join(kinds[kind]), run.report(self.original)))
+        for known, count in sum((run.known for run in runs.values()), collections.Counter()).most_common():
+            print("The sequences have met this known difference %d times: %s" % (count, known.notice))
         messages = sum(run.message_count for run in runs.values())
         if options.fault_seeds and not messages:
             self.problems.append("No messages were compared. The session must return them as Messages.")
         print("%d of %d sequences differ; %d steps, %d messages; nodes: %s" % (
-            sum(map(len, kinds.values())), len(runs), sum(len(run.done) for run in runs.values()), messages, dict(self.cluster.counts)))
+            sum(map(len, kinds.values())), len(runs), sum(run.step_count for run in runs.values()), messages, dict(self.cluster.counts)))
 
     def main(self):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Unwinds, and so stops the brokers.

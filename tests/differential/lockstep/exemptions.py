@@ -15,11 +15,15 @@ class Exemption(NamedTuple):
 
 
 class KnownDifference(NamedTuple):
-    """An input for which other messages arrive. A sequence cannot continue after it, so the random ones leave it out.
+    """An input for which other messages arrive. A sequence cannot continue after it, and begins again with its remaining steps
+    (BaseSession.explain), or leaves it out (BaseSession.avoids).
 
     It cannot be hidden: the test fails unless the protocol's reference page contains `notice`, and `steps` still show it."""
     notice: str
     steps: list
+
+    def __hash__(self):
+        return hash(self.notice)
 
 
 class Field(NamedTuple):

@@ -1,6 +1,7 @@
 """Runs a sequence on both brokers in step, finds the first difference, and shrinks the sequence that causes it."""
 import collections
 import contextlib
+import itertools
 import json
 import re
 import time
@@ -11,7 +12,7 @@ from lockstep.exemptions import Field, differing, messages_in
 
 # Neither broker reports that it has finished reacting to a step, and their states are also equal while both are late. So they
 # must be equal twice in a row, each time after a pause. An observation takes round trips, so a busy machine extends this wait.
-# Only a difference waits for all of `converge_s`.
+# Only an unknown difference waits for all of `converge_s`.
 Pace = collections.namedtuple("Pace", "pause_s converge_s")
 FAST, CAREFUL, WITH_FAULTS, SHRINKING = Pace(0.01, 10), Pace(0.1, 10), Pace(0.02, 40), Pace(0.01, 2)
 
@@ -29,13 +30,28 @@ class Run:
     """One execution of a sequence, under names of its own. `fields` has the differences after the last of the steps that are `done`."""
 
     def __init__(self, session_class, addresses, steps, pace, has_faults=False, reproduced=None):
-        self.steps, self.pace, self.has_faults, self.name = steps, pace, has_faults, "d" + uuid.uuid4().hex[:7]
-        self.done, self.fields, self.message_count = [], [], 0
+        self.session_class, self.addresses, self.pace, self.has_faults, self.reproduced = session_class, addresses, pace, has_faults, reproduced
+        self.step_count = self.message_count = 0
+        self.known = collections.Counter()  # The known differences that have occurred.
         self.outcome = {}  # Flotilla's response and state in the last step.
         self.varies = False  # Flotilla had another outcome in a repetition.
-        self.sessions = self.original, self.flotilla = [session_class(nodes, self.name) for nodes in addresses]
+        self.begin(steps)
+
+    def begin(self, steps):
+        self.steps, self.done, self.fields, self.name = steps, [], [], "d" + uuid.uuid4().hex[:7]
+        self.sessions = self.original, self.flotilla = [self.session_class(nodes, self.name) for nodes in self.addresses]
         for session in self.sessions:
-            session.has_faults, session.reproduced = has_faults, reproduced
+            session.has_faults, session.reproduced = self.has_faults, self.reproduced
+
+    def explain(self, fields):
+        if fields and not self.reproduced and fields[0].path != "exception":
+            return self.original.explain(fields) or self.flotilla.explain(fields)
+
+    def begin_again(self):
+        """The brokers' states differ now, so the remaining steps get new objects."""
+        setup = itertools.takewhile(lambda step: step[0] in self.original.setup_methods, self.done[:-1])
+        self.close()
+        self.begin([*setup, *self.steps[len(self.done):]])
 
     def record(self, path, function, *arguments):
         self.outcome[path] = "exception"  # This remains if the function raises one.
@@ -54,13 +70,13 @@ class Run:
         if fields := self.compare("response", actual, self.original.run(*step)):
             return fields
         time.sleep(self.original.wait_s)
-        deadline, pause_s, matches = time.monotonic() + self.pace.converge_s, self.pace.pause_s, 0
+        start, pause_s, matches = time.monotonic(), self.pace.pause_s, 0
         while matches < 2:
             time.sleep(pause_s)
-            is_last = time.monotonic() > deadline
+            waited_s = time.monotonic() - start
             fields = self.compare("state", self.record("state", self.flotilla.observe), self.original.observe())
-            if fields and is_last:
-                break
+            if fields and waited_s > self.pace.converge_s / (10 if self.explain(fields) else 1):
+                return fields
             matches, pause_s = (0, min(2 * pause_s, 0.3)) if fields else (matches + 1, self.pace.pause_s)
         for session in self.sessions:
             session.end_step(self.flotilla)
@@ -68,9 +84,7 @@ class Run:
 
     def advance(self, until=None):
         """Runs the steps before the method `until`."""
-        for step in self.steps[len(self.done):]:
-            if self.fields or step[0] == until:
-                break
+        while len(self.done) < len(self.steps) and not self.fields and (step := self.steps[len(self.done)])[0] != until:
             self.done.append(step)
             self.outcome = {}
             try:
@@ -79,12 +93,19 @@ class Run:
                 calls = " ".join("%s:%d" % (frame.name, frame.lineno) for frame in traceback.extract_tb(error.__traceback__))
                 self.fields = [Field("exception", None, "%r in %s" % (error, calls), False)]
             self.message_count += sum(map(len, messages_in(self.outcome)))
+            self.step_count += 1
+            if known := self.explain(self.fields):
+                self.known[known] += 1
+                self.begin_again()
 
-    def finish(self):
-        self.advance()
+    def close(self):
         for session in self.sessions:
             with contextlib.suppress(*[Exception] if self.fields else []):  # The sequence may have ended before it reconnected.
                 session.close()
+
+    def finish(self):
+        self.advance()
+        self.close()
         return self
 
     def kind(self):

@@ -68,6 +68,7 @@ class BaseSession:
     - close()."""
     exemptions = frozenset()
     known_differences = ()
+    setup_methods = ()  # The steps that begin a sequence, and are repeated after a known difference.
     reproduced = None  # The KnownDifference that this sequence shows.
     has_faults = False
     wait_s = 0
@@ -81,6 +82,9 @@ class BaseSession:
     def is_rejection(self, arguments, response):
         """Returns true if Flotilla has rejected an unsupported feature by its name. The original then does not get the step."""
         return False
+
+    def explain(self, fields):
+        """Returns the KnownDifference that the latest step has met, if that can have caused the differing fields."""
 
     def tolerate(self, exemption, condition=True):
         """Applies an exemption to the rest of the sequence."""
