@@ -30,6 +30,7 @@ from harness import Cluster, free_port
 from install import PYTHON, TREE, NotInstalled, pip
 
 TIMEOUT_S = 300
+QUEUE_DECLARE = b"\x00\x32\x00\x0a"
 BASIC_ACK = b"\x00\x00\x00\x0d\x00\x3c\x00\x50"  # The frame's size, and the method.
 QUORUM, STREAM = {"x-queue-type": "quorum"}, {"x-queue-type": "stream"}
 
@@ -506,6 +507,22 @@ def test_cutover_ends_while_stream_has_publisher(m):
     with m.new() as channel:
         expect([body for _, _, body in take(channel, "growing", len(bodies), {"x-stream-offset": "first"})], bodies)
     m.api("DELETE", "queues/%2F/growing")
+
+
+def test_repeated_cutover_knows_its_own_reads(m):
+    """A message arrives before each count, so every pass checks some that it does not move."""
+    bodies = numbered("chased", 3)
+    m.fill("chased", bodies, QUORUM)
+
+    def publish_first(is_from_broker, data):
+        if not is_from_broker and QUEUE_DECLARE in data and b"chased" in data:
+            bodies.append(b"chased-body-%d" % len(bodies))
+            m.fill("chased", bodies[-1:], QUORUM)
+        return True
+
+    m.run("cutover", "--yes", "--source-amqp", Proxy(m.source, publish_first).url, status=1)
+    m.run("cutover", "--yes")
+    expect(m.received("chased"), bodies)
 
 
 def test_cutover_restarts_timer_of_expires(m):

@@ -399,8 +399,9 @@ static void drain_quorum(struct mover *v)
         drain(v, v->name, FROM_QUORUM);
     if (!v->source.is_lost && v->checked >= 0 && !(v->held > 0 && v->splits_window))
         v->progress.partial_reads--;
+    /* The messages that arrived during the pass stay, and the check of the last window has read some once. */
     if (!v->is_stopped && v->held == 0)
-        v->progress.own_attempts = 0;
+        v->progress.own_attempts = v->checked > 0;
 }
 
 /* AMQP does not signal the end of a stream. It is reached when nothing arrives, and the wait is longer while
