@@ -181,6 +181,7 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
     struct broker *b = data;
     ASSERT(find(b, meta->raft_group_id) == NULL);
     struct partition *p = partition_create(b, topic, meta);
+    p->has_spare = partition_has_spare(meta);
     add(b, p);
     int status = partition_open(p, meta, start, on_started);
     if (status == 0)
@@ -195,6 +196,7 @@ static void replica_configure(void *data, const struct topic_meta *topic, const 
     if (p == NULL)
         return;
     partition_configure(p, &topic->config);
+    p->has_spare = partition_has_spare(meta);
     partition_delete_below(p, meta->start_offset);
     p->floor = loss_floor_of_log(topic, meta);
     if (partition_is_running(p))

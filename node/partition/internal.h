@@ -80,6 +80,7 @@ struct partition {
     char *topic;
     char *name; /* Name for log messages, such as "orders/3". */
     struct topic_config config;
+    bool has_spare; /* See partition_has_spare. */
 
     int64_t deleted_below; /* Records below this offset were deleted by DeleteRecords. */
     /* The log start offset as committed in the partition's log. It is the same on every leader and never

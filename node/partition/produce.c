@@ -157,8 +157,8 @@ static int check_in_sync(const struct partition *p, struct produce_req *req)
     const uint32_t *ids = raft_group_voters(p->group, &count);
     struct node_set voters;
     unsigned replicas = node_set_parse(&voters, ids, count) ? node_set_host_count(&voters) : count;
-    /* As in Kafka, a setting above the number of replicas requires all of them. */
-    if (in_sync < replicas)
+    /* As in Kafka, a setting above the declared number of replicas requires only that number. */
+    if (in_sync < (p->has_spare && replicas > 2 ? 2 : replicas))
         return produce_fail(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
                             in_sync, p->config.min_insync_replicas);
     return 0;

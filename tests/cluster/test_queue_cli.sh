@@ -284,8 +284,8 @@ prints '^later $' queue receive prompt
 # ---- virtual hosts ----
 
 prints 'created staging' vhost create staging
-prints 'staging already exists' vhost create staging --default-queue-type quorum
-prints '^VHOST DEFAULT-QUEUE-TYPE / classic staging quorum $' vhost list
+prints 'staging already exists' vhost create staging --default-queue-type quorum --tags a,b --description Trials
+prints '^VHOST DEFAULT-QUEUE-TYPE TAGS DESCRIPTION / classic - - staging quorum a,b Trials $' vhost list
 prints 'created jobs' queue create jobs --vhost staging
 prints '^\{"items":\[\{"name":"jobs"[^]]*\],"total":1\} $' queue list --vhost staging --json
 exits 1 'staging' vhost delete staging

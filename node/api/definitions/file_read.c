@@ -267,12 +267,10 @@ static void read_section(struct file_reader *r, const struct document_entry *sec
     }
 }
 
-#define VHOST_SETTINGS "default-queue-type", "description", "tags"
-
 static void read_vhost(struct file_reader *r, const struct document_entry *vhost)
 {
-    static const char *const keys[] = {"exchanges", "queues", "policies", "operator-policies",
-                                       VHOST_SETTINGS};
+    static const char *const keys[] = {"exchanges",          "queues",      "policies", "operator-policies",
+                                       "default-queue-type", "description", "tags"};
     struct document_entry fields[COUNT_OF(keys)] = {{0}};
     if (strcmp(vhost->key, DEFAULT_VHOST) == 0) {
         mistake(r->file.mistakes, vhost->line,
@@ -458,9 +456,19 @@ static void read_root(struct file_reader *r, const yaml_node_t *root)
         TAGS,
         COUNT
     };
-    static const char *const keys[COUNT] = {
-        "topics",   "exchanges",         "queues", "vhosts",      "acls", "users", "schemas",
-        "policies", "operator-policies", "roles",  VHOST_SETTINGS};
+    static const char *const keys[COUNT] = {"topics",
+                                            "exchanges",
+                                            "queues",
+                                            "vhosts",
+                                            "acls",
+                                            "users",
+                                            "schemas",
+                                            "policies",
+                                            "operator-policies",
+                                            "roles",
+                                            "default-queue-type",
+                                            "description",
+                                            "tags"};
     static const enum definition_kind kinds[] = {
         KIND_TOPIC, KIND_EXCHANGE, KIND_QUEUE,  KIND_VHOST,           KIND_ACL,
         KIND_USER,  KIND_SCHEMA,   KIND_POLICY, KIND_OPERATOR_POLICY, KIND_ACL};

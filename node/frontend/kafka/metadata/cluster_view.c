@@ -56,17 +56,17 @@ static void remove_id(int32_t *ids, int32_t *count, int32_t id)
     *count = kept;
 }
 
-/* Tools compare the number of replicas with the declared one. The last follower that is in sync is left out,
- * so that they still see a partition that is under-replicated. */
+/* Tools compare the replicas with the declared ones, so the spare is never listed. While it is behind, the
+ * ISR omits a follower instead. A tool that restarts the brokers then waits, because the partition tolerates
+ * no failure. */
 static void omit_spare(struct kafka_partition_view *v)
 {
-    int32_t spare = v->replicas[2] != v->leader_id ? v->replicas[2] : v->replicas[1];
-    for (int32_t i = 0; i < v->in_sync_count; i++)
-        if (v->in_sync[i] != v->leader_id)
-            spare = v->in_sync[i];
+    const int32_t spare = v->replicas[2], in_sync = v->in_sync_count;
     remove_id(v->replicas, &v->replica_count, spare);
-    remove_id(v->in_sync, &v->in_sync_count, spare);
     remove_id(v->offline, &v->offline_count, spare);
+    remove_id(v->in_sync, &v->in_sync_count, spare);
+    if (in_sync == 2 && v->in_sync_count == 2)
+        remove_id(v->in_sync, &v->in_sync_count, v->replicas[v->replicas[1] != v->leader_id]);
 }
 
 bool kafka_partition_view(struct request *r, const struct partition_meta *meta,

@@ -151,14 +151,13 @@ static void test_pending_move_is_listed_until_cancelled(void **state)
     assert_int_equal(alter(true, NULL, CANCEL), KAFKA_ERR_NO_REASSIGNMENT_IN_PROGRESS);
 }
 
-static bool shows_pair(void *follower)
+static bool shows_one_and_two(void *in_sync)
 {
     const struct kafka_metadata_response *r =
         kafka_client_call_text(&client, KAFKA_API_METADATA, 12, "topics.name=t");
     const struct kafka_metadata_response_partition *p = &r->topics.items[0].partitions.items[0];
-    const int32_t id = *(int32_t *)follower;
-    assert_int_equal(p->replica_nodes.count, 2);
-    return p->leader_id == 1 && p->replica_nodes.items[1] == id && p->isr_nodes.count == (id == 2 ? 2 : 1);
+    ASSERT_IDS(p->replica_nodes, 1, 2);
+    return p->leader_id == 1 && p->isr_nodes.count == *(int32_t *)in_sync;
 }
 
 static void test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure(void **state)
@@ -171,9 +170,16 @@ static void test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure(v
     run_until(cluster.env, has_no_move, &listed, TIMEOUT_MS);
     assert_factors("t", 3, 2);
     assert_int_equal(alter(false, IDS(1, 2, 3)), KAFKA_ERR_INVALID_REPLICATION_FACTOR);
-    run_until(cluster.env, shows_pair, &(int32_t){2}, TIMEOUT_MS);
+    run_until(cluster.env, shows_one_and_two, &(int32_t){2}, TIMEOUT_MS);
     local_nodes_stop_node(&cluster, 2, true);
-    run_until(cluster.env, shows_pair, &(int32_t){3}, TIMEOUT_MS);
+    run_until(cluster.env, shows_one_and_two, &(int32_t){1}, TIMEOUT_MS);
+
+    struct client c;
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(
+        client_run(&c, NULL, "alterTopic", "{'topic': 't', 'settings': {'min.insync.replicas': '3'}}"), 0);
+    assert_int_equal(client_run(&c, NULL, "produceRecord", "{'topic': 't', 'value': 'x'}"), 0);
+    client_close(&c);
     assert_int_equal(alter(true, IDS(1, 2, 3)), 0);
     assert_factors("t", 3, 0);
 }
