@@ -282,7 +282,8 @@ def lists(b):
         return [q["name"] for q in (result["items"] if "page=" in query else result)]
 
     until(lambda: names("sort=messages&sort_reverse=true"), ["ca5", "A2", "a1", "b3", "c4"])
-    assert names("") == names("name=a") == ["A2", "a1", "b3", "c4", "ca5"]
+    assert names("") == ["A2", "a1", "b3", "c4", "ca5"]
+    assert names("name=a") == (names("") if b.is_rabbitmq else ["A2", "a1", "ca5"])  # RabbitMQ filters only pages.
     assert names("page=2&page_size=2&sort=messages") == ["a1", "A2"]
     assert names("page=1&name=a") == ["A2", "a1", "ca5"] and names("page=1&name=%5Ea&use_regex=true") == ["A2", "a1"]
     assert b.get(f"/queues/{vhost}?page=2&page_size=2&name=a&columns=name,arguments.x-queue-type") == dict(
