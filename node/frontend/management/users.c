@@ -14,6 +14,7 @@ struct directory {
     json_t *permissions, *topic_permissions;
     void (*next)(struct api_call *call, struct directory *d);
     bool is_new;
+    bool is_off; /* Without access control, there are no users and no permissions. */
 };
 
 /* ---- reading ---- */
@@ -63,8 +64,12 @@ static json_t *user_argument(const struct api_call *call)
 
 static void on_vhosts(struct api_call *call, json_t *result)
 {
-    ((struct directory *)call->state)->vhosts = json_object_get(result, "items");
-    management_run(call, "listPermissions", user_argument(call), on_permissions);
+    struct directory *d = call->state;
+    d->vhosts = json_object_get(result, "items");
+    if (d->is_off)
+        d->next(call, d);
+    else
+        management_run(call, "listPermissions", user_argument(call), on_permissions);
 }
 
 static void add_user(struct directory *d, const json_t *user)
@@ -81,11 +86,19 @@ static void add_user(struct directory *d, const json_t *user)
 
 static void on_users(struct api_call *call, json_t *result)
 {
+    struct directory *d = call->state;
     const json_t *items = json_object_get(result, "items");
-    if (items == NULL)
-        add_user(call->state, result);
+    d->is_off = management_error(result) == ERR_SECURITY_DISABLED && operation_is_read(call->operation);
+    if (!d->is_off && management_failed(call, result))
+        return;
+    if (d->is_off && api_string(call, "user", NULL) != NULL) {
+        management_respond_item(call, NULL);
+        return;
+    }
+    if (!d->is_off && items == NULL)
+        add_user(d, result);
     for (size_t i = 0; i < json_array_size(items); i++)
-        add_user(call->state, json_array_get(items, i));
+        add_user(d, json_array_get(items, i));
     management_run(call, "listVhosts", NULL, on_vhosts);
 }
 
@@ -96,7 +109,7 @@ static void read_directory(struct api_call *call, void (*next)(struct api_call *
     *d = (struct directory){api_keep(call, json_object()), api_keep(call, json_object()),
                             .permissions = api_keep(call, json_array()),
                             .topic_permissions = api_keep(call, json_array()), .next = next};
-    management_run(call, api_string(call, "user", NULL) != NULL ? "getUser" : "listUsers",
+    management_try(call, api_string(call, "user", NULL) != NULL ? "getUser" : "listUsers",
                    user_argument(call), on_users);
 }
 

@@ -78,6 +78,10 @@ static int describe(struct description *d, const struct kafka_describe_users_req
     bool wants_all = m->users.count <= 0;
     /* A denial applies to the whole response, so this call also precedes a request for named users. */
     int rv = admin_describe_users(request_session(r), NULL, count_user, d);
+    /* Kafka keeps its users without an authorizer too, and `kafka-configs --describe` fails after an error.
+     */
+    if (rv == ERR_SECURITY_DISABLED)
+        rv = 0;
     if (rv != 0 || (rv = request_check_output(r)) != 0)
         return rv;
     d->response.results.items =
@@ -93,10 +97,6 @@ void kafka_describe_users(struct request *r)
 {
     struct description d = {.request = r, .response = kafka_describe_users_response_default};
     int rv = describe(&d, r->message);
-    /* `kafka-configs --describe` for users also sends this request, and would fail after an error.
-     */
-    if (rv == ERR_SECURITY_DISABLED)
-        rv = 0;
     if (rv != 0)
         d.response.results.count = 0;
     d.response.error_code = admin_error_from(rv);

@@ -179,10 +179,20 @@ static void test_change_is_a_policy_violation_above_a_limit(void **state)
     assert_int_equal(response.results.items[0].error_code, KAFKA_ERR_POLICY_VIOLATION);
 }
 
-static void test_acl_request_fails_with_access_control_off(void **state)
+static void test_acl_request_fails_and_no_user_exists_with_access_control_off(void **state)
 {
     kafka_client_ensure_topic(client_of(state), "ready");
     assert_int_equal(describe_acls(client_of(state), any_acl()).error_code, KAFKA_ERR_SECURITY_DISABLED);
+
+    struct kafka_describe_users_response found;
+    struct kafka_describe_users_request_user name = {S("a")};
+    for (int32_t count = 0; count < 2; count++) {
+        CALL(client_of(state), DESCRIBE_USERS, &((struct kafka_describe_users_request){{&name, count}}),
+             &found);
+        assert_int_equal(found.error_code, 0);
+        assert_int_equal(found.results.count, count);
+    }
+    assert_int_equal(found.results.items[0].error_code, KAFKA_ERR_RESOURCE_NOT_FOUND);
 }
 
 /* ---- users ---- */
@@ -305,8 +315,8 @@ int main(void)
         TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value),
         TEST(test_filter_for_a_missing_feature_selects_nothing),
         TEST(test_change_is_a_policy_violation_above_a_limit),
-        cmocka_unit_test_setup_teardown(test_acl_request_fails_with_access_control_off, kafka_node_set_up,
-                                        kafka_node_tear_down),
+        cmocka_unit_test_setup_teardown(test_acl_request_fails_and_no_user_exists_with_access_control_off,
+                                        kafka_node_set_up, kafka_node_tear_down),
         TEST(test_each_user_gets_one_result),
         TEST(test_quotas_are_selected_by_name_default_and_strictness),
         TEST(test_quota_is_rejected_if_it_would_have_no_effect),
