@@ -39,11 +39,13 @@ static void export_definitions(struct api_call *call)
                                                        &stage_measure_export,
                                                        &stage_export,
                                                        NULL};
+    static const struct apply_stage *const rabbitmq_stages[] = {&stage_read_cluster, &stage_read_vhosts,
+                                                                &stage_measure_export, &stage_export, NULL};
     struct apply_job *job = apply_job_create(call);
     job->is_export = true;
     if (api_string(call, "vhost", NULL) != NULL && !api_boolean(call, "rabbitmq"))
         apply_job_fail(job, ERR_INVALID_ARGUMENT, "vhost applies only with rabbitmq");
-    apply_job_run(job, stages);
+    apply_job_run(job, api_boolean(call, "rabbitmq") ? rabbitmq_stages : stages);
 }
 
 static const struct field file_fields[] = {

@@ -66,9 +66,6 @@ static void note_hidden(struct apply_job *job, enum acl_resource resource, const
 {
     if (!job->is_export)
         return;
-    const char *only = api_string(job->call, "vhost", NULL);
-    if (vhost != NULL ? only != NULL && strcmp(only, vhost) != 0 : api_boolean(job->call, "rabbitmq"))
-        return;
     char text[DEFINITION_TEXT_SIZE + 2 * QUEUE_NAME_MAX];
     if (vhost != NULL && denied_by_policy(job->session, ACL_DESCRIBE, resource, vhost, name))
         snprintf(text, sizeof text, "%s \"%s\" in vhost \"%s\" is omitted, because its Policy hides it",
@@ -333,9 +330,17 @@ static int read_access(struct apply_job *job)
     return 0;
 }
 
-static void note_vhost(void *names, const char *vhost)
+/* An export reads only what it will write, so that no other definition can make it fail. */
+static bool covers_topics_and_schemas(const struct apply_job *job)
 {
-    json_array_append_new(names, json_string_nocheck(vhost));
+    return !job->is_export || !api_boolean(job->call, "rabbitmq");
+}
+
+static void note_vhost(void *data, const char *vhost)
+{
+    struct apply_job *job = data;
+    if (!job->is_export || strcmp(api_string(job->call, "vhost", vhost), vhost) == 0)
+        json_array_append_new(job->vhosts, json_string_nocheck(vhost));
 }
 
 static void read_cluster(struct apply_task *task)
@@ -346,11 +351,12 @@ static void read_cluster(struct apply_task *task)
         apply_task_end(task, ERR_LEADER_NOT_AVAILABLE, "the node has not loaded the cluster metadata yet");
         return;
     }
-    view_each_topic(&v.node, read_topic, job);
-    view_each_vhost(&v.node, note_vhost, job->vhosts);
+    if (covers_topics_and_schemas(job))
+        view_each_topic(&v.node, read_topic, job);
+    view_each_vhost(&v.node, note_vhost, job);
     if (job->is_export && !expects_everything(job))
         apply_job_warn(job, "the export has only the definitions that you may describe");
-    else if (job->is_export && !registry_shows_all_subjects(job->session))
+    else if (job->is_export && covers_topics_and_schemas(job) && !registry_shows_all_subjects(job->session))
         note_hidden(job, ACL_SCHEMA, NULL, "");
     int rc = read_access(job);
     pace_charge(job->env, READ_COST * (job->current.count + job->hidden.count));

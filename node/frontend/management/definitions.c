@@ -11,7 +11,8 @@ static void on_exported(struct api_call *call, json_t *result)
 static void export_definitions(struct api_call *call)
 {
     management_run(call, "exportDefinitions",
-                   json_pack("{sb ss*}", "rabbitmq", true, "vhost", api_string(call, "vhost", NULL)),
+                   json_pack("{sb sb ss*}", "rabbitmq", true, "partial", api_boolean(call, "partial"),
+                             "vhost", api_string(call, "vhost", NULL)),
                    on_exported);
 }
 
@@ -70,11 +71,12 @@ static void find_vhost(struct api_call *call)
 }
 
 static const struct field parameters[] = {PATH_NAME("vhost"), {0}};
+static const struct field export_parameters[] = {PATH_NAME("vhost"), BOOLEAN("partial", OPTIONAL, ""), {0}};
 static const struct field body[] = {STRING(ARGUMENT_TEXT, REQUIRED, ""), {0}};
 
 const struct api_operation management_definition_routes[] = {
-    ROUTE("GET", "/definitions", .run = find_vhost),
-    ROUTE("GET", "/definitions/{vhost}", .parameters = parameters, .run = find_vhost),
+    ROUTE("GET", "/definitions", .parameters = export_parameters, .run = find_vhost),
+    ROUTE("GET", "/definitions/{vhost}", .parameters = export_parameters, .run = find_vhost),
     ROUTE("POST", "/definitions", .body = body, .run = find_vhost),
     ROUTE("POST", "/definitions/{vhost}", .parameters = parameters, .body = body, .run = find_vhost),
     {0},
