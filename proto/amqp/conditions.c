@@ -1,6 +1,7 @@
 #include "proto/amqp/conditions.h"
 #include "proto/amqp/json.h"
 #include "proto/amqp/message.h"
+#include "proto/util/memory.h"
 #include <float.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,6 +53,36 @@ struct amqp_text amqp_condition_text(struct amqp_value value, char buffer[AMQP_C
                                          : amqp_value_to_text(value, buffer);
 }
 
+static bool is_nested(const json_t *value)
+{
+    return json_is_array(value) || json_is_object(value);
+}
+
+static char *format_nested(const json_t *value)
+{
+    return memory_checked(json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS));
+}
+
+char *amqp_condition_json(struct amqp_value value)
+{
+    if (value.type != AMQP_ARRAY && value.type != AMQP_TABLE)
+        return NULL;
+    json_t *nested = amqp_value_to_json(value);
+    char *text = format_nested(nested);
+    json_decref(nested);
+    return text;
+}
+
+static bool is_same_nested(struct amqp_text given, int letter, struct amqp_text wanted)
+{
+    unsigned char buffer[8];
+    struct amqp_value value;
+    char *text = amqp_value_from_text(letter, given, buffer, &value) ? amqp_condition_json(value) : NULL;
+    const bool is_same = text != NULL && amqp_text_is(wanted, text);
+    free(text);
+    return is_same;
+}
+
 static bool is_same_real(struct amqp_text given, int letter, struct amqp_text wanted)
 {
     char text[AMQP_CONDITION_TEXT_SIZE] = "";
@@ -94,6 +125,8 @@ bool amqp_header_meets(const struct record_header *header, int letter, const str
         return amqp_text_is(type, "any") || amqp_text_is(type, type_name(letter));
     if (given.data == NULL)
         return false;
+    if (amqp_text_is(type, AMQP_CONDITION_NESTED))
+        return is_same_nested(given, letter, wanted);
     if (amqp_text_is(type, REAL_TYPE))
         return is_same_real(given, letter, wanted);
     if (amqp_text_is(type, "integer") || amqp_text_is(type, "timestamp"))
@@ -112,6 +145,8 @@ static bool write_type_key(char key[TYPE_KEY_SIZE], const char *name)
 
 static const char *implied_type(const char *name, const json_t *value, const char *text)
 {
+    if (is_nested(value))
+        return AMQP_CONDITION_NESTED;
     enum amqp_type given = json_is_integer(value)   ? AMQP_INT64
                            : json_is_real(value)    ? AMQP_DOUBLE
                            : json_is_boolean(value) ? AMQP_BOOLEAN
@@ -121,19 +156,41 @@ static const char *implied_type(const char *name, const json_t *value, const cha
     return type != NULL ? type : AMQP_CONDITION_UNTYPED;
 }
 
+static bool fits_table(const char *name, json_t *value)
+{
+    struct bytes table = {0};
+    json_t *field = json_pack("{sO}", name, value);
+    const bool fits = amqp_table_from_json(&table, field);
+    json_decref(field);
+    bytes_close(&table);
+    return fits;
+}
+
+/* Returns the stored value: a new string, or null. */
+static json_t *store_value(const json_t *value)
+{
+    char number[AMQP_CONDITION_TEXT_SIZE], *nested = is_nested(value) ? format_nested(value) : NULL;
+    const char *text = nested != NULL        ? nested
+                       : json_is_real(value) ? format_real(json_real_value(value), number)
+                                             : amqp_binding_argument_text(value, number, &(bool){true});
+    json_t *stored = text != NULL ? json_string(text) : json_null();
+    free(nested);
+    return stored;
+}
+
 json_t *amqp_conditions_from_json(const json_t *arguments)
 {
     json_t *stored = json_object(), *value;
     const char *name;
     bool is_valid = true;
     json_object_foreach ((json_t *)arguments, name, value) {
-        char number[AMQP_CONDITION_TEXT_SIZE], key[TYPE_KEY_SIZE];
-        const char *text = json_is_real(value) ? format_real(json_real_value(value), number)
-                                               : amqp_binding_argument_text(value, number, &is_valid);
-        if (amqp_is_condition_type(amqp_text_of(name)) && text != NULL &&
-            strcmp(text, AMQP_CONDITION_UNTYPED) == 0)
+        char key[TYPE_KEY_SIZE];
+        is_valid &= !is_nested(value) || fits_table(name, value);
+        if (amqp_is_condition_type(amqp_text_of(name)) && json_is_string(value) &&
+            strcmp(json_string_value(value), AMQP_CONDITION_UNTYPED) == 0)
             continue;
-        json_object_set_new(stored, name, text != NULL ? json_string(text) : json_null());
+        json_object_set_new(stored, name, store_value(value));
+        const char *text = json_string_value(json_object_get(stored, name));
         const char *type = implied_type(name, value, text);
         if (strcmp(type, AMQP_CONDITION_UNTYPED) != 0 && write_type_key(key, name) &&
             json_object_get(arguments, key) == NULL)
@@ -158,6 +215,10 @@ json_t *amqp_conditions_to_json(const json_t *stored)
         json_t *typed = text != NULL && type != NULL && strcmp(type, "string") != 0
                             ? json_loads(text, JSON_DECODE_ANY, NULL)
                             : NULL;
+        if (is_nested(typed) && !fits_table(name, typed)) {
+            json_decref(typed);
+            typed = NULL;
+        }
         if (typed != NULL)
             json_object_set_new(arguments, name, typed);
         type = type != NULL ? type : AMQP_CONDITION_UNTYPED;

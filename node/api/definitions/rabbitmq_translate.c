@@ -439,7 +439,7 @@ static void translate_binding(struct translator *t, const json_t *item)
         add_finding(t, UNSUPPORTED, is_omitted(t, kind, destination) ? NULL : UNSUPPORTED,
                     json_string("its source or its destination is not supported"));
     else if (conditions == NULL)
-        report(t, UNSUPPORTED, "it may have %d arguments, which must be text, numbers or booleans",
+        report(t, UNSUPPORTED, "it may have %d arguments, which must fit an AMQP table",
                BINDING_ARGUMENTS_MAX);
     else if (source[0] != '\0') /* The default exchange needs no bindings. */
         add_binding(t, source,

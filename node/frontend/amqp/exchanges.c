@@ -107,15 +107,32 @@ void amqp_handle_exchange_delete(struct amqp_call *call)
 
 /* ---- bindings ---- */
 
+/* A binding is added in the first form, and removed in each form that differs. Any that stayed would still
+ * route the messages that the client has unbound. */
+enum binding_form {
+    FORM_TYPED,
+    FORM_WIRE_NESTED, /* A list or a table keeps its wire form, as earlier versions have stored it. */
+    FORM_NATIVE,      /* Likewise, and without types, so the binding compares only text. */
+};
+
 struct binding {
     struct binding_meta meta;
-    bool is_typed; /* Otherwise the arguments are those of a native binding, which compares only text. */
+    enum binding_form form;
+    char *nested[BINDING_ARGUMENTS_MAX]; /* The texts of lists and tables. */
+    size_t nested_count;
     char destination[QUEUE_NAME_MAX + 1], routing_key[QUEUE_NAME_MAX + 1];
     struct record_header arguments[BINDING_ARGUMENTS_MAX];
     char numbers[BINDING_ARGUMENTS_MAX][AMQP_CONDITION_TEXT_SIZE];
     char type_names[BINDING_ARGUMENTS_MAX / 2 + 1]
                    [AMQP_CONDITION_TYPE_PREFIX_SIZE + AMQP_SHORT_STRING_MAX + 1];
 };
+
+static void close_binding(void *state)
+{
+    struct binding *b = state;
+    while (b->nested_count > 0)
+        free(b->nested[--b->nested_count]);
+}
 
 /* Removes the conditions' types, or only those with the value `only`. Returns true if there were any. */
 static bool remove_types(struct binding *b, const char *only)
@@ -132,23 +149,29 @@ static bool remove_types(struct binding *b, const char *only)
 }
 
 /* The arguments take the same text form as the headers of a message, with which a headers exchange compares
- * them, and their types if the binding `is_typed`. Returns false if there are too many. */
+ * them, and their types unless the binding is native. Returns false if there are too many. */
 static bool convert_arguments(struct binding *b, struct amqp_text table)
 {
     struct reader r = amqp_iterate(table);
     struct amqp_text name;
     struct amqp_value value;
+    const bool is_typed = b->form != FORM_NATIVE;
     b->meta.arguments = b->arguments;
     for (size_t i = 0, typed = 0; amqp_table_next(&r, &name, &value); b->meta.argument_count = ++i) {
         if (i == BINDING_ARGUMENTS_MAX)
             return false;
+        char *nested = b->form == FORM_TYPED ? amqp_condition_json(value) : NULL;
+        if (nested != NULL)
+            b->nested[b->nested_count++] = nested;
         struct amqp_text text = value.type == AMQP_VOID ? (struct amqp_text){0}
-                                : b->is_typed           ? amqp_condition_text(value, b->numbers[i])
+                                : nested != NULL        ? amqp_text_of(nested)
+                                : is_typed              ? amqp_condition_text(value, b->numbers[i])
                                                         : amqp_value_to_text(value, b->numbers[i]);
         b->arguments[i] =
             (struct record_header){name.data, name.size, (const unsigned char *)text.data, text.size};
-        const char *type = amqp_condition_type(name, value.type, text);
-        if (type == NULL || !b->is_typed)
+        const char *type =
+            nested != NULL ? AMQP_CONDITION_NESTED : amqp_condition_type(name, value.type, text);
+        if (type == NULL || !is_typed)
             continue;
         char *key = b->type_names[typed];
         memcpy(stpcpy(key, AMQP_CONDITION_TYPE_PREFIX), name.data, name.size);
@@ -161,7 +184,7 @@ static bool convert_arguments(struct binding *b, struct amqp_text table)
         b->arguments[i] = (struct record_header){key, AMQP_CONDITION_TYPE_PREFIX_SIZE + name.size,
                                                  (const unsigned char *)type, strlen(type)};
     }
-    remove_types(b, b->is_typed ? AMQP_CONDITION_UNTYPED : NULL);
+    remove_types(b, is_typed ? AMQP_CONDITION_UNTYPED : NULL);
     return true;
 }
 
@@ -178,15 +201,20 @@ static bool is_bind(const struct amqp_call *call)
     return call->method.kind == AMQP_QUEUE_BIND || call->method.kind == AMQP_EXCHANGE_BIND;
 }
 
+/* Selects the next form that differs from the current one. Returns false if there is none. */
+static bool advance_form(struct binding *b)
+{
+    b->form = b->form == FORM_TYPED && b->nested_count > 0 ? FORM_WIRE_NESTED : FORM_NATIVE;
+    return b->form == FORM_WIRE_NESTED || remove_types(b, NULL);
+}
+
 static void on_binding_changed(struct definition_req *req, int status)
 {
     struct amqp_call *call = amqp_call_resume(req->data);
     if (call == NULL)
         return;
     struct binding *b = call->state;
-    /* A native binding with the same text would still route the messages that the client has unbound. */
-    if (status == 0 && !is_bind(call) && remove_types(b, NULL)) {
-        b->is_typed = false;
+    if (status == 0 && !is_bind(call) && advance_form(b)) {
         (void)convert_arguments(b, call->method.arguments);
         binding_remove(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
                        on_binding_changed);
@@ -215,10 +243,11 @@ static bool describe_binding(struct amqp_call *call, struct binding *b)
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "a routing key must not contain a zero byte");
         return false;
     }
-    b->is_typed = true;
+    b->form = FORM_TYPED;
     if (!convert_arguments(b, m->arguments)) {
         amqp_call_fail(call, AMQP_PRECONDITION_FAILED,
-                       "a binding can have at most %d arguments, of which numbers and booleans count twice",
+                       "a binding can have at most %d arguments, of which numbers, booleans, lists and "
+                       "tables count twice",
                        BINDING_ARGUMENTS_MAX);
         return false;
     }
@@ -231,7 +260,7 @@ static bool describe_binding(struct amqp_call *call, struct binding *b)
 
 void amqp_handle_binding(struct amqp_call *call)
 {
-    struct binding *b = amqp_call_state(call, sizeof(*b), NULL);
+    struct binding *b = amqp_call_state(call, sizeof(*b), close_binding);
     if (!describe_binding(call, b))
         return;
     if (is_bind(call))

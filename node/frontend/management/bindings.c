@@ -162,8 +162,7 @@ static void bind_exchange(struct api_call *call)
                     (json_is_array(given) && json_array_size(given) == 0);
     json_t *arguments = is_valid ? amqp_conditions_from_json(given) : NULL;
     if (arguments == NULL) {
-        api_fail(call, ERR_INVALID_ARGUMENT,
-                 "arguments must be an object of strings, numbers, booleans or null");
+        api_fail(call, ERR_INVALID_ARGUMENT, "arguments must be an object that fits an AMQP table");
         return;
     }
     call->state = json_pack("{ss ss ss sb ss so}", "vhost", api_vhost(call), "exchange",

@@ -82,7 +82,8 @@ EXCHANGES = {
 BINDINGS = [("direct/q/plain", "", {}), ("direct/q/plain", "a b/~é", {}), ("topic/q/quorum", "a.*.#", {}), ("topic/e/fanout", "#", {}),
             ("hash/q/limited", "2", {}), ("direct/q/classic", "k", {"note": "text"}),
             ("headers/q/classic", "", {"x-match": "any", "text": "7", "number": 7, "flag": True, "type": "t"}),
-            ("headers/q/unlimited", "", {"ratio": 1.5, "whole": 2.0})]
+            ("headers/q/unlimited", "", {"ratio": 1.5, "whole": 2.0}),
+            ("headers/q/plain", "", {"list": ["x", 1], "table": {"a": 1}})]
 POLICIES = {
     "policies/{v}/queues": {"pattern": "^ruled$", "apply-to": "queues", "priority": 2, "definition": {
         "max-length": 5, "message-ttl": 3_600_000, "expires": 3_600_000, "overflow": "reject-publish", "dead-letter-exchange": "direct",

@@ -27,7 +27,8 @@ enum {
     PROBE_COST = 15,      /* One step of a binary search. */
     BINDING_COST = 40,
     GUARD_COST = 500,
-    HEADER_COST = 4, /* For each header that a condition passes. */
+    HEADER_COST = 4,       /* For each header that a condition passes. */
+    NESTED_BYTE_COST = 50, /* For each byte of a list or a table that becomes JSON. */
     PATTERN_WORD_COST = 3000,
     HASH_BINDING_COST = 100,
     SEARCH_COST_MAX = ROUTING_COST_MAX / 2,
@@ -89,9 +90,17 @@ static bool afford(struct routing *r, const struct binding_entry *b, enum routin
 static uint64_t test_cost(const struct binding_meta *b, const struct selector *selector,
                           struct record_sizes sizes)
 {
-    return BINDING_COST + (selector != NULL ? selector_cost(selector, sizes)
-                                            : b->argument_count * (HEADER_COST * (sizes.headers + 1) +
-                                                                   sizes.other_bytes / 32));
+    if (selector != NULL)
+        return BINDING_COST + selector_cost(selector, sizes);
+    uint64_t cost =
+        BINDING_COST + b->argument_count * (HEADER_COST * (sizes.headers + 1) + sizes.other_bytes / 32);
+    for (size_t i = 0; i < b->argument_count; i++) {
+        const struct record_header *a = &b->arguments[i];
+        if (amqp_is_condition_type((struct amqp_text){a->key, a->key_size}) &&
+            amqp_text_is((struct amqp_text){(const char *)a->value, a->value_size}, AMQP_CONDITION_NESTED))
+            cost += NESTED_BYTE_COST * sizes.other_bytes;
+    }
+    return cost;
 }
 
 static struct record_sizes message_sizes(struct routing_scratch *s)

@@ -183,6 +183,47 @@ static void test_headers_exchange_compares_fractions_and_timestamps_by_value(voi
     }
 }
 
+static void test_headers_exchange_compares_lists_and_tables_by_value(void **state)
+{
+    (void)state;
+    const struct amqp_text list = TEXT("\1nA\0\0\0\2b\7"), table = TEXT("\1nF\0\0\0\10\1ab\7\1bt\1");
+    const struct {
+        struct amqp_text bound, sent;
+        bool matches;
+    } cases[] = {
+        {list, list, true},
+        {list, TEXT("\1nA\0\0\0\5I\0\0\0\7"), true},
+        {list, TEXT("\1nA\0\0\0\2b\6"), false},
+        {list, TEXT("\1nS\0\0\0\3[7]"), false},
+        {table, TEXT("\1nF\0\0\0\10\1bt\1\1ab\7"), true},
+        {table, list, false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct amqp_content content = {.properties[AMQP_HEADERS] = cases[i].sent};
+        amqp_client_call(c,
+                         METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.match"), .arguments = cases[i].bound));
+        publish_with("amq.match", "", &content, "bound");
+        amqp_client_call(c,
+                         METHOD(QUEUE_UNBIND, Q, .exchange = TEXT("amq.match"), .arguments = cases[i].bound));
+        publish_with("amq.match", "", &content, "unbound");
+        assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, cases[i].matches);
+    }
+}
+
+/* Earlier versions stored a list as it was on the wire, beside the types of the other conditions. */
+static void test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound(void **state)
+{
+    (void)state;
+    const struct amqp_text stored = TEXT("\1ib\7\1nS\0\0\0\5I\0\0\0\7"),
+                           given = TEXT("\1ib\7\1nA\0\0\0\5I\0\0\0\7");
+    const struct amqp_content content = {.properties[AMQP_HEADERS] = given};
+    amqp_client_call(c, METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.match"), .arguments = stored));
+    publish_with("amq.match", "", &content, "bound");
+    amqp_client_call(c, METHOD(QUEUE_UNBIND, Q, .exchange = TEXT("amq.match"), .arguments = given));
+    publish_with("amq.match", "", &content, "unbound");
+    assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, 1);
+}
+
 static void test_fractions_in_conditions_read_back(void **state)
 {
     (void)state;
@@ -240,6 +281,8 @@ int main(void)
         TEST(test_topic_wildcards_match_zero_or_more_words),
         TEST(test_headers_exchange_compares_integers_by_value),
         TEST(test_headers_exchange_compares_fractions_and_timestamps_by_value),
+        TEST(test_headers_exchange_compares_lists_and_tables_by_value),
+        TEST(test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound),
         cmocka_unit_test(test_fractions_in_conditions_read_back),
         TEST(test_bcc_routes_and_is_removed),
         TEST(test_confirms_are_merged_and_follow_returns),
