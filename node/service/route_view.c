@@ -243,7 +243,8 @@ static void visit_binding(const struct visitor *v, const struct walked_definitio
 static void visit_alternate(const struct visitor *v, const struct walked_definition *d)
 {
     const struct exchange_meta *e = d->exchange;
-    const char *alternate = e->alternate != NULL ? e->alternate : policy_value(e->policy, POLICY_ALTERNATE);
+    const char *alternate =
+        policy_alternate(e->policy, e->alternate, e->declaration.data, e->declaration.size);
     const struct forwarding step = {d->author, e->vhost, .from_exchange = e->name, .to_exchange = alternate};
     if (alternate != NULL)
         emit(v,

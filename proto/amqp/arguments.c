@@ -281,13 +281,21 @@ static const char *backoff_on(struct amqp_text type)
     return amqp_text_is(type, "returned") ? "released" : "all";
 }
 
+/* RabbitMQ's quorum queues accept reject-publish-dlx, and then drop their head. */
+static struct amqp_text effective_value(const struct given given[QUEUE_ARGUMENTS], enum queue_argument a)
+{
+    const bool falls_back = a == OVERFLOW && amqp_text_is(given[a].text, "reject-publish-dlx") &&
+                            amqp_text_is(given[QUEUE_TYPE].text, "quorum");
+    return falls_back ? amqp_text_of("drop-head") : given[a].text;
+}
+
 static void set_given(struct amqp_queue_plan *plan, const struct amqp_method *declare,
                       const struct given given[QUEUE_ARGUMENTS])
 {
     for (enum queue_argument a = 0; a < QUEUE_ARGUMENTS; a++) {
         bool is_duration = known[a].syntax == DURATION || known[a].syntax == POSITIVE_DURATION;
         if (given[a].is_present && known[a].setting != NULL)
-            set_text(plan, known[a].setting, given[a].text, is_duration ? "ms" : "");
+            set_text(plan, known[a].setting, effective_value(given, a), is_duration ? "ms" : "");
     }
     if (declare->auto_delete)
         set(plan, "auto-delete", "true");
@@ -345,10 +353,7 @@ static void set_defaults(struct amqp_queue_plan *plan, const struct given given[
 {
     bool is_quorum = amqp_text_is(given[QUEUE_TYPE].text, "quorum");
     set(plan, "amqp-type", is_quorum ? "quorum" : "classic");
-    /* RabbitMQ's quorum queues have no reject-publish-dlx, so such a queue behaves like a classic one. */
-    bool has_default_limit =
-        is_quorum && !given[DELIVERY_LIMIT].is_present &&
-        (given[DEAD_EXCHANGE].is_present || !amqp_text_is(given[OVERFLOW].text, "reject-publish-dlx"));
+    bool has_default_limit = is_quorum && !given[DELIVERY_LIMIT].is_present;
     if (has_default_limit)
         set_number(plan, "max-attempts", QUORUM_DELIVERY_LIMIT + 1);
     else if (!given[DELIVERY_LIMIT].is_present)
@@ -380,6 +385,17 @@ const char *amqp_queue_type_find(const char *name)
     return NULL;
 }
 
+static bool has_other_than_quorum_type(struct amqp_text arguments)
+{
+    struct reader r = amqp_iterate(arguments);
+    struct amqp_text name;
+    struct amqp_value value;
+    while (amqp_table_next(&r, &name, &value))
+        if (!amqp_text_is(name, known[QUEUE_TYPE].name) || !amqp_text_is(value.bytes, "quorum"))
+            return true;
+    return false;
+}
+
 bool amqp_plan_queue(struct amqp_queue_plan *plan, const struct amqp_method *declare,
                      struct amqp_argument_error *error)
 {
@@ -400,6 +416,7 @@ bool amqp_plan_queue_with_default(struct amqp_queue_plan *plan, const struct amq
     bool is_durable = declare->durable && !declare->exclusive;
     bool ends_by_itself = declare->auto_delete || given[EXPIRES].is_present;
     plan->is_transient = declare->exclusive || (!is_durable && ends_by_itself && !given[TOPIC].is_present);
+    plan->has_arguments = has_other_than_quorum_type(declare->arguments);
 
     if (is_stream)
         set_stream(plan, given);
@@ -485,9 +502,10 @@ bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_metho
                                   plan->type); /* A failure leaves the type empty, which is invalid. */
     else if (!amqp_table_find(declare->arguments, "x-delayed-type", &value) || !read_name(value, plan->type))
         return reject(error, "x-delayed-type", "expected the type of an exchange");
-    plan->has_alternate = amqp_table_find(declare->arguments, "alternate-exchange", &value);
-    if (plan->has_alternate && !read_name(value, plan->alternate))
+    const bool names_alternate = amqp_table_find(declare->arguments, "alternate-exchange", &value);
+    if (names_alternate && !read_name(value, plan->alternate))
         return reject(error, "alternate-exchange", "expected the name of an exchange");
+    plan->has_alternate = plan->alternate[0] != '\0';
     bool hashes = strcmp(plan->type, "x-consistent-hash") == 0;
     if (hashes && !read_optional_name(declare->arguments, "hash-header", plan->hash_header))
         return reject(error, "hash-header", "expected the name of a header");
@@ -498,7 +516,7 @@ bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_metho
     put_flag(&plan->declaration, "durable", declare->durable);
     put_flag(&plan->declaration, "auto_delete", declare->auto_delete);
     put_flag(&plan->declaration, "internal", declare->internal);
-    if (plan->has_alternate)
+    if (names_alternate)
         amqp_put_string_field(&plan->declaration, "alternate-exchange", plan->alternate);
     if (is_delayed)
         amqp_put_string_field(&plan->declaration, "x-delayed-type", plan->type);

@@ -24,6 +24,7 @@ struct amqp_queue_plan {
     struct queue_setting settings[AMQP_QUEUE_SETTINGS_MAX];
     size_t setting_count, given_count;
     bool is_transient;
+    bool has_arguments; /* The client has given any other argument than the type quorum. */
     struct bytes declaration;
 
     struct bytes values; /* Private: the text of the settings' values. */
@@ -50,7 +51,8 @@ struct amqp_exchange_plan {
     char type[QUEUE_NAME_MAX +
               1]; /* The type that routes: x-delayed-type for a delayed exchange. Not validated. */
     char alternate[QUEUE_NAME_MAX + 1];
-    bool has_alternate, is_delayed;
+    bool has_alternate; /* False for the empty name too, which only the declaration keeps. */
+    bool is_delayed;
     /* The arguments of an x-consistent-hash exchange, for struct exchange_meta. Empty if they are absent. */
     char hash_header[QUEUE_NAME_MAX + 1], hash_property[QUEUE_NAME_MAX + 1];
     struct bytes declaration;

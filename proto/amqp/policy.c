@@ -16,6 +16,8 @@
 #define RETRY_PREFIX    "delayed-retry-"
 #define OWN_TARGETS     OWN_PREFIX "apply-to"
 #define OWN_IMPLIES     OWN_PREFIX "implies"
+#define OWN_OVERFLOW    OWN_PREFIX POLICY_QUORUM_OVERFLOW
+#define REJECT_DLX      "reject-publish-dlx"
 #define SPELLING        "spelling"
 
 enum { USUAL_REPLICAS = 3 };
@@ -127,6 +129,12 @@ static json_t *import_value(enum syntax syntax, const json_t *value)
     return number >= 0 ? json_sprintf("%" PRId64 "%s", number, syntax == NUMBER ? "" : "ms") : NULL;
 }
 
+/* RabbitMQ takes the empty name for no alternate exchange. As a setting, it is the default exchange. */
+static bool means_none(const struct key *key, const char *text)
+{
+    return strcmp(key->name, "alternate-exchange") == 0 && text != NULL && text[0] == '\0';
+}
+
 /* Returns the reason why the key cannot be imported, or NULL. */
 static const char *import_key(json_t *settings, unsigned *targets, const char *name, const json_t *value)
 {
@@ -139,7 +147,8 @@ static const char *import_key(json_t *settings, unsigned *targets, const char *n
     if (key->syntax == REPLICAS && json_integer_value(value) > USUAL_REPLICAS)
         return "asks for more than three replicas, which a policy cannot give; remove it, and set replicas "
                "for each queue or as the cluster's default";
-    if (key->setting != NULL && json_object_set_new(settings, key->setting, import_value(key->syntax, value)))
+    if (key->setting != NULL && !means_none(key, json_string_value(value)) &&
+        json_object_set_new(settings, key->setting, import_value(key->syntax, value)))
         return "has a value of the wrong type, or an invalid one";
     return NULL;
 }
@@ -167,6 +176,20 @@ static json_t *implied_by_retries(const json_t *settings)
 {
     return json_pack("{ss ss ss ss ss*}", "backoff-on", "all", "backoff", "linear", "jitter", "0",
                      "amqp-nack", "released", "backoff-max", text_of(settings, "backoff-min", NULL));
+}
+
+static bool rejects_to_dead_letters(const json_t *settings, const char *name)
+{
+    return strcmp(text_of(settings, name, ""), REJECT_DLX) == 0;
+}
+
+/* RabbitMQ's quorum queues take reject-publish-dlx for drop-head. OWN_OVERFLOW can undo that. */
+static void import_quorum_overflow(json_t *settings)
+{
+    if (rejects_to_dead_letters(settings, POLICY_QUORUM_OVERFLOW))
+        json_object_del(settings, POLICY_QUORUM_OVERFLOW);
+    else if (rejects_to_dead_letters(settings, "overflow"))
+        json_object_update_missing_new(settings, json_pack("{ss}", POLICY_QUORUM_OVERFLOW, "drop-head"));
 }
 
 /* RabbitMQ accepts a key that does nothing for the policy's targets. */
@@ -256,6 +279,7 @@ static json_t *import_definition(const json_t *policy, const char *pattern, bool
         targets = own_targets & scope_targets(scope_of(policy));
     if (has_retry_key(definition))
         json_object_update_missing_new(settings, implied_by_retries(settings));
+    import_quorum_overflow(settings);
     if (!is_valid(settings, pattern, is_operator, error)) {
         json_decref(settings);
         return NULL;
@@ -398,7 +422,7 @@ static void export_setting(struct export *e, const char *name, const char *text)
 {
     char own[sizeof OWN_PREFIX + 64];
     for (const struct key *key = keys; key < keys + COUNT_OF(keys); key++)
-        if (key->setting != NULL && strcmp(key->setting, name) == 0 &&
+        if (key->setting != NULL && strcmp(key->setting, name) == 0 && !means_none(key, text) &&
             (e->has_retries || !starts_with(key->name, RETRY_PREFIX)) &&
             json_object_set_new(e->definition, key->name, export_value(key->syntax, text)) == 0)
             return;
@@ -439,6 +463,10 @@ static json_t *derive_definition(const json_t *item)
         e.has_retries &= json_object_get(settings, name) != NULL;
     json_object_foreach (json_object_get(original, SPELLING), name, value)
         export_spelled(&e, item, name, value);
+    if (json_object_get(settings, POLICY_QUORUM_OVERFLOW) != NULL)
+        json_object_del(e.missing, POLICY_QUORUM_OVERFLOW);
+    else if (rejects_to_dead_letters(settings, "overflow") && (e.targets & QUORUM) != 0)
+        json_object_set_new(e.definition, OWN_OVERFLOW, json_string(REJECT_DLX));
     json_object_foreach (e.missing, name, value)
         if (json_is_string(value) && !(e.has_retries && json_equal(value, json_object_get(implied, name))))
             export_setting(&e, name, json_string_value(value));
@@ -485,6 +513,7 @@ json_t *rabbitmq_policy_merge(const json_t *item, const json_t *operator_item)
     }
     json_object_del(merged, OWN_TARGETS);
     json_object_del(merged, OWN_IMPLIES);
+    json_object_del(merged, OWN_OVERFLOW);
     return merged;
 }
 

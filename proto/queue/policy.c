@@ -132,6 +132,8 @@ unsigned policy_setting_targets(const char *name)
 {
     if (is(name, POLICY_ALTERNATE))
         return POLICY_EXCHANGES;
+    if (is(name, POLICY_QUORUM_OVERFLOW))
+        return POLICY_QUORUM_QUEUES;
     return (queue_setting_fits(name, false) ? POLICY_QUEUES : 0u) |
            (queue_setting_fits(name, true) ? POLICY_STREAMS : 0u);
 }
@@ -143,6 +145,9 @@ static const char *check_setting(const struct policy *p, size_t index)
         return "needs exactly one value";
     if (is(s->name, POLICY_ALTERNATE) && strlen(s->value) > QUEUE_NAME_MAX)
         return "is longer than the name of an exchange";
+    if (is(s->name, POLICY_QUORUM_OVERFLOW) &&
+        (!is(s->value, "drop-head") || !is(policy_value(p, "overflow"), "reject-publish-dlx")))
+        return "can only be drop-head, and needs overflow=reject-publish-dlx";
     const char *fault = objection(s->name, p->is_operator);
     if (fault == NULL && (policy_setting_targets(s->name) & p->targets) == 0)
         return is(s->name, POLICY_ALTERNATE) ? "is a setting of exchanges; add them to apply-to"
@@ -160,7 +165,8 @@ static int check_values(const struct policy *p, bool is_stream, const char **set
     if (!is_stream && policy_value(p, "dead-letter-routing-key") != NULL)
         set[count++] = (struct queue_setting){"dead-letter-exchange", ""};
     for (const struct queue_setting *s = p->settings; s != NULL && s < p->settings + p->setting_count; s++)
-        if ((policy_setting_targets(s->name) & (is_stream ? POLICY_STREAMS : POLICY_QUEUES)) != 0)
+        if ((policy_setting_targets(s->name) & (is_stream ? POLICY_STREAMS : POLICY_QUEUES)) != 0 &&
+            !is(s->name, POLICY_QUORUM_OVERFLOW))
             set[count++] = *s;
     if (is(policy_value(p, "dead-letter"), "exchange") && policy_value(p, "dead-letter-exchange") == NULL) {
         *setting = "dead-letter";
@@ -205,6 +211,18 @@ int policy_check(const struct policy *p, const char **setting, struct error *err
 const char *policy_value(const struct policy *p, const char *name)
 {
     return p != NULL ? queue_setting_value(p->settings, p->setting_count, name) : NULL;
+}
+
+const char *policy_alternate(const struct policy *p, const char *own, const void *declaration,
+                             size_t declaration_size)
+{
+    const char *inherited = own == NULL ? policy_value(p, POLICY_ALTERNATE) : NULL;
+    if (inherited == NULL)
+        return own;
+    const bool is_declared =
+        declaration_size > 0 && amqp_table_find((struct amqp_text){declaration, declaration_size},
+                                                "alternate-exchange", &(struct amqp_value){0});
+    return is_declared ? NULL : inherited;
 }
 
 bool policies_are_equal(const struct policy *a, const struct policy *b)
@@ -353,8 +371,13 @@ static void inherit_all(const struct policy_subject *q, struct policy_outcome *o
     unsigned target = policy_target_of(q);
     for (size_t i = 0; p != NULL && i < p->setting_count; i++) {
         const struct queue_setting *s = &p->settings[i];
-        if ((policy_setting_targets(s->name) & target) != 0 && prevails(q, o, p, s))
-            inherit(o, p, s->name, s->value);
+        if ((policy_setting_targets(s->name) & target) == 0 || is(s->name, POLICY_QUORUM_OVERFLOW) ||
+            !prevails(q, o, p, s))
+            continue;
+        const char *fallback = is(s->name, "overflow") && policy_amqp_type(q) == AMQP_TYPE_QUORUM
+                                   ? policy_value(p, POLICY_QUORUM_OVERFLOW)
+                                   : NULL;
+        inherit(o, p, s->name, fallback != NULL ? fallback : s->value);
     }
 }
 

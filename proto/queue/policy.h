@@ -12,6 +12,9 @@
 #include "proto/queue/settings.h"
 
 #define POLICY_ALTERNATE "alternate" /* The only setting for exchanges. */
+/* Only a policy has this setting. Its one value, drop-head, replaces the policy's overflow=reject-publish-dlx
+ * for the queues with amqp-type=quorum, as in RabbitMQ. */
+#define POLICY_QUORUM_OVERFLOW "quorum-overflow"
 
 enum {
     POLICY_SETTINGS_MAX = 48,
@@ -60,6 +63,10 @@ bool policy_allows_setting(const char *name, bool is_operator);
 unsigned policy_setting_targets(const char *name);
 /* Returns the policy's value of a setting, or NULL. `p` may be NULL. */
 const char *policy_value(const struct policy *p, const char *name);
+/* Returns the alternate exchange in effect, or NULL. `own` and `p` may be NULL. An exchange whose AMQP
+ * declaration has the empty name for it has none, even with a policy. */
+const char *policy_alternate(const struct policy *p, const char *own, const void *declaration,
+                             size_t declaration_size);
 bool policies_are_equal(const struct policy *a, const struct policy *b);
 
 /* A queue as its clients have defined it. */
@@ -70,10 +77,10 @@ struct policy_subject {
     bool is_transient;
     const unsigned char *declaration; /* See proto/amqp/arguments.h. It may be empty. */
     size_t declaration_size;
-    bool is_only_compacted; /* A stream whose topic deletes nothing by age or size. */
-    uint32_t rules;         /* See proto/management.h. */
-    const char *manager;    /* See proto/management.h. */
-    uint64_t chosen;        /* See dependencies.h. */
+    bool is_only_compacted;    /* A stream whose topic deletes nothing by age or size. */
+    uint32_t rules;            /* See proto/management.h. */
+    const char *manager;       /* See proto/management.h. */
+    uint64_t chosen;           /* See dependencies.h. */
     bool has_default_deadline; /* Without another value, consumer-timeout is 30m. */
 };
 enum queue_amqp_type policy_amqp_type(const struct policy_subject *q);

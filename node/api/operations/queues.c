@@ -526,7 +526,8 @@ static bool declare_like_amqp(struct api_call *call, struct queue_declaration *d
                                         plan.setting_count,
                                         plan.is_transient,
                                         .declaration = api_copy_declaration(call, &plan.declaration),
-                                        .compared_count = plan.given_count};
+                                        .compared_count = plan.given_count,
+                                        .has_arguments = plan.has_arguments};
     } else {
         api_fail_amqp(call, &error);
     }

@@ -128,7 +128,8 @@ static void declare_actively(struct amqp_call *call)
                                    .is_transient = d->plan.is_transient,
                                    .is_exclusive = call->method.exclusive,
                                    .declaration = {d->plan.declaration.data, d->plan.declaration.size},
-                                   .compared_count = d->plan.given_count};
+                                   .compared_count = d->plan.given_count,
+                                   .has_arguments = d->plan.has_arguments};
     call->channel->connection->may_own_queues |= call->method.exclusive;
     /* A declaration keeps an auto-delete queue for a client that has reconnected. One that still consumes has
      * not. */

@@ -420,7 +420,8 @@ static void put_queue(struct api_call *call)
                                    .setting_count = d->plan.setting_count,
                                    .is_transient = d->plan.is_transient,
                                    .declaration = {d->plan.declaration.data, d->plan.declaration.size},
-                                   .compared_count = d->plan.given_count};
+                                   .compared_count = d->plan.given_count,
+                                   .has_arguments = d->plan.has_arguments};
     queue_declare(call->session, api_definition_req(call), &d->declaration, on_declared);
 }
 

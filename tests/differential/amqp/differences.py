@@ -152,6 +152,8 @@ MANAGEMENT = [
 FEATURES = [
     Exemption(r"features\.stream_errors: (consume exclusively|delete if (unused|empty))", "Stream: an exclusive consumer, and if-unused | Ignores them"),
     Exemption(r"features\.stream_routing: message \w+\.delivery_mode", "Stream: a message without delivery_mode | Gets the mode 1"),
-    Exemption(r"features\.declarations: (classic with x-(dead-letter-strategy|delivery-limit|quorum-initial-group-size)|"
-              r"quorum with x-(max-priority|queue-mode|queue-version))", "An argument of classic queues for a quorum queue, or the reverse | 406"),
+    Exemption(r"features\.declarations: (classic with x-(dead-letter-strategy|delivery-limit)|quorum with x-max-priority)",
+              "x-max-priority for a quorum queue; x-delivery-limit and x-dead-letter-strategy for a classic one | 406"),
+    Exemption(r"features\.declarations: (classic with x-quorum-initial-group-size|quorum with x-queue-(mode|version))",
+              "x-queue-mode and x-queue-version for a quorum queue; x-quorum-initial-group-size for a classic one | 406"),
 ]

@@ -1,6 +1,7 @@
 """Fixed scenarios for what the random sequences leave out. Each yields what a client observes, as pairs of a
 label and a value, and RabbitMQ supplies the expected values."""
 import collections
+import contextlib
 import datetime
 import decimal
 import time
@@ -277,6 +278,18 @@ def declarations(broker):
                 lambda c: c.queue_declare(broker.prefix + kind + name, durable=True, arguments={"x-queue-type": kind, name: value}))
 
 
+def fallbacks(broker):
+    for kind in "classic", "quorum":
+        queue = broker.queue(kind + "-full", {"x-queue-type": kind, "x-max-length": 2, "x-overflow": "reject-publish-dlx"})
+        for body in range(5):
+            with contextlib.suppress(pika.exceptions.NackError):
+                broker.publish(queue, body)
+        yield kind + " with reject-publish-dlx", broker.drain(queue)
+    queue = broker.queue("bystander")
+    broker.publish(queue, 0, broker.exchange("no-alternate", "direct", {"alternate-exchange": ""}))
+    yield "empty alternate-exchange", broker.drain(queue)
+
+
 def expiry_while_held(broker):
     queues = {}
     for kind in "classic", "quorum":
@@ -304,7 +317,7 @@ def unlimited_requeue(broker):
 
 
 SCENARIOS = [stream_declarations, stream_errors, stream_offsets, stream_credit, stream_routing, stream_filters, hash_errors, hash_routing,
-             priorities, normal_priorities, header_types, declarations, expiry_while_held, unlimited_requeue]
+             priorities, normal_priorities, header_types, declarations, fallbacks, expiry_while_held, unlimited_requeue]
 
 
 def observe(urls):

@@ -223,7 +223,8 @@ static void link_exchange(struct exchange_entry *e, const struct policy *policy)
         ((struct policy *)e->meta.policy)->exchange_count--;
     if ((e->meta.policy = policy) != NULL)
         ((struct policy *)policy)->exchange_count++;
-    e->alternate = e->meta.alternate != NULL ? e->meta.alternate : policy_value(policy, POLICY_ALTERNATE);
+    e->alternate =
+        policy_alternate(policy, e->meta.alternate, e->meta.declaration.data, e->meta.declaration.size);
 }
 
 /* `generation` is the field of an object. */

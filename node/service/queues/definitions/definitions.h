@@ -66,6 +66,7 @@ struct queue_declaration {
      * equivalent if it has the values of the first `compared_count` settings. */
     struct declaration declaration;
     size_t compared_count;
+    bool has_arguments; /* That of struct amqp_queue_plan. The cluster's own NAME.dead could not show them. */
     uint32_t unsubscribed_partitions; /* See struct queue_meta. */
     struct management management;
     size_t compared_attribute_count; /* It must also have the values of the first so many attributes. */

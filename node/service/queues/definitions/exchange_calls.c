@@ -23,6 +23,12 @@ static bool texts_differ(const char *a, const char *b)
     return a == NULL || b == NULL ? a != b : strcmp(a, b) != 0;
 }
 
+/* An exchange from 1.0.0-rc.1 can have the empty name, for which the same declaration now gives none. */
+static const char *alternate_of(const struct exchange_meta *e)
+{
+    return e->alternate != NULL ? e->alternate : "";
+}
+
 /* Returns the name of a property in which the exchanges differ, or NULL if they are equivalent. */
 static const char *find_difference(const struct exchange_meta *a, const struct exchange_meta *b)
 {
@@ -32,7 +38,7 @@ static const char *find_difference(const struct exchange_meta *a, const struct e
         return "internal";
     if (a->auto_delete != b->auto_delete)
         return "auto_delete";
-    if (texts_differ(a->alternate, b->alternate))
+    if (strcmp(alternate_of(a), alternate_of(b)) != 0)
         return "alternate-exchange";
     if (texts_differ(a->hash_header, b->hash_header) || texts_differ(a->hash_property, b->hash_property))
         return "hash-header or hash-property";
@@ -100,7 +106,7 @@ static int create_exchange(struct definition_op *op)
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s%s", exchange_type_name(e->type),
              e->is_delayed ? " delayed=true" : "", e->alternate != NULL ? " alternate=" : "",
-             e->alternate != NULL ? e->alternate : "");
+             alternate_of(e));
     management_describe(&e->management, detail, sizeof detail);
     op_begin_creation(op, "create-exchange", detail);
     cluster_create_exchange(op->service->cluster, &op->change, e, op_on_changed);

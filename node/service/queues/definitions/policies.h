@@ -36,7 +36,7 @@ bool view_admits_policies(const struct queue_meta *q);
 /* Returns the exchange's own alternate exchange, that of its policy, or NULL. */
 static inline const char *view_alternate(const struct exchange_meta *e)
 {
-    return e->alternate != NULL ? e->alternate : policy_value(e->policy, POLICY_ALTERNATE);
+    return policy_alternate(e->policy, e->alternate, e->declaration.data, e->declaration.size);
 }
 
 #endif

@@ -369,6 +369,19 @@ static const char *find_difference(const struct definition_op *op, const struct 
     return NULL;
 }
 
+/* Returns the length of NAME if the queue is a NAME.dead that the cluster has created, or else 0. The
+ * metadata has no flag for that, but such a queue has max-attempts=none without a declaration or a client's
+ * choice. */
+static int automatic_source_length(const struct queue_meta *q)
+{
+    const char *suffix = strrchr(q->name, '.'),
+               *attempts = queue_setting_value(q->set, q->set_count, "max-attempts");
+    const bool is_automatic = suffix != NULL && strcmp(suffix, ".dead") == 0 && q->declaration.size == 0 &&
+                              attempts != NULL && strcmp(attempts, "none") == 0 &&
+                              (q->chosen & queue_setting_bit("max-attempts")) == 0;
+    return is_automatic ? (int)(suffix - q->name) : 0;
+}
+
 static int compare_existing(struct definition_op *op, const struct queue_meta *q,
                             const struct queue_settings *settings)
 {
@@ -398,6 +411,13 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
                        op->name, op->vhost, attribute->name);
     if (settings->is_stream != q->settings.is_stream)
         name = "stream";
+    const int source_length = d->declaration.size > 0 ? automatic_source_length(q) : 0;
+    if (source_length > 0 && (d->has_arguments || name != NULL))
+        return op_fail(
+            op, ERR_DEFINITION_DIFFERS,
+            "the cluster has created queue '%s' for the dead letters of '%.*s', as a quorum queue without "
+            "arguments; declare it so, use another name, or empty and delete it first",
+            op->name, source_length, op->name);
     if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
         return d->origin == SETTINGS_OF_API && d->declaration.size == 0
                    ? check_effects(op, &q->settings, d->settings, d->setting_count, UINT64_MAX)

@@ -353,6 +353,138 @@ static void test_other_questions_about_missing_features_get_an_answer(void **sta
     }
 }
 
+static void expect_http(const char *line, int status, const char *part)
+{
+    if (registry_client_call(&scene.management, line) != status ||
+        strstr(scene.management.body, part) == NULL)
+        fail_msg("%s: expected %d with %s, got %s", line, status, part, scene.management.body);
+}
+
+static void test_users_and_permissions_are_empty_without_access_control(void **state)
+{
+    (void)state;
+    scene_open(&creators[0]);
+    for (const struct api_operation *o = management_user_routes; o->id != NULL; o++) {
+        char line[128] = "GET ", *out = line + strlen(line);
+        for (const char *at = o->path; *at != '\0'; at = *at == '{' ? strchr(at, '}') + 1 : at + 1)
+            out = *at == '{' ? stpcpy(out, at[1] == 'v' ? "%2F" : "u") : mempcpy(out, at, 1);
+        const bool names_user = strstr(o->path, "{user}") != NULL;
+        if (strcmp(o->method, "GET") == 0)
+            expect_http(line, names_user ? 404 : 200, names_user ? "Not Found" : "[]");
+    }
+    expect_http("GET /api/vhosts/absent/permissions", 404, "");
+    expect_http("PUT /api/users/u {'password':'a long enough password','tags':''}", 400, "access control");
+    scene_close();
+}
+
+/* ---- what is declared has RabbitMQ's effect ---- */
+
+static void test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues(void **state)
+{
+    (void)state;
+    assert_true(create_with_amqp("x-queue-type=quorum x-max-length=2 x-delivery-limit=5"));
+    amqp_client_declare(&scene.amqp, "classic", "x-max-length=2");
+    expect_http("PUT /api/policies/%2F/p {'pattern':'','definition':{'overflow':'reject-publish-dlx'}}", 201,
+                "");
+    for (char body[] = "0"; body[0] < '5'; body[0]++) {
+        amqp_client_publish(&scene.amqp, "", "q", body);
+        amqp_client_publish(&scene.amqp, "", "classic", body);
+    }
+    pass_ms(500);
+    amqp_client_get(&scene.amqp, "q", "3");
+    amqp_client_get(&scene.amqp, "classic", "0");
+}
+
+static void test_empty_alternate_exchange_is_none(void **state)
+{
+    (void)state;
+    assert_true(create_with_amqp(""));
+    amqp_client_bind(&scene.amqp, "q", "amq.fanout", "");
+    expect_http("PUT /api/exchanges/%2F/own {'type':'direct','arguments':{'alternate-exchange':''}}", 201,
+                "");
+    expect_http("PUT /api/exchanges/%2F/ruled {'type':'direct'}", 201, "");
+    expect_http("PUT /api/policies/%2F/a {'pattern':'^ruled','definition':{'alternate-exchange':''}}", 201,
+                "");
+    expect_http("PUT /api/policies/%2F/b {'pattern':'^own','definition':{'alternate-exchange':'amq.fanout'}}",
+                201, "");
+    amqp_client_publish(&scene.amqp, "own", "q", "m");
+    amqp_client_publish(&scene.amqp, "ruled", "q", "m");
+    pass_ms(500);
+    assert_int_equal(amqp_client_count(&scene.amqp, "q"), 0);
+}
+
+static void bind_with(struct amqp_text arguments)
+{
+    assert_true(create_with_amqp(""));
+    amqp_client_call(&scene.amqp, METHOD(QUEUE_BIND, .queue = TEXT("q"), .exchange = TEXT("amq.match"),
+                                         .arguments = arguments));
+}
+
+static void test_binding_with_a_list_and_a_table_is_exported_and_imported(void **state)
+{
+    (void)state;
+    const struct amqp_text arguments = TEXT("\1aA\0\0\0\6S\0\0\0\1x\1tF\0\0\0\7\1aI\0\0\0\1");
+    const char *const shown = "'arguments':{'a':['x'],'t':{'a':1}}";
+    bind_with(arguments);
+    expect_http("GET /api/definitions", 200, shown);
+    for (int i = 0; i < 2; i++) {
+        require("exportDefinitions", "{'rabbitmq':%s}", i == 0 ? "false" : "true");
+        char *document = json_dumps(json_object_get(scene.result, "document"), JSON_ENCODE_ANY);
+        struct bytes request = {0};
+        bytes_append(&request,
+                     "{'optional_access':true,'document':", strlen("{'optional_access':true,'document':"));
+        for (const char *at = document; *at != '\0'; at++) /* The client takes an apostrophe for a quote. */
+            bytes_append(&request, *at == '\'' ? "\\u0027" : at, *at == '\'' ? strlen("\\u0027") : 1);
+        bytes_append(&request, "}", sizeof "}");
+        amqp_client_call(&scene.amqp, METHOD(QUEUE_UNBIND, .queue = TEXT("q"), .exchange = TEXT("amq.match"),
+                                             .arguments = arguments));
+        expect_http("GET /api/bindings/%2F/e/amq.match/q/q", 200, "[]");
+        if (!call_with("applyDefinitions", (const char *)request.data))
+            fail_msg("%s: %s", document, scene.api.message);
+        expect_http("GET /api/bindings/%2F/e/amq.match/q/q", 200, shown);
+        free(document);
+        bytes_close(&request);
+    }
+}
+
+static void test_binary_definition_fails_only_a_complete_export_of_its_vhost(void **state)
+{
+    (void)state;
+    bind_with((struct amqp_text)TEXT("\1ax\0\0\0\2\0\xff"));
+    expect_http("PUT /api/vhosts/other {}", 201, "");
+    expect_http("GET /api/definitions/other", 200, "'bindings':[]");
+    expect_http("GET /api/definitions/%2F", 400, "partial");
+    expect_http("GET /api/definitions/%2F?partial=true", 200, "is omitted");
+    expect_http("GET /api/definitions?partial=true", 200, "is omitted");
+}
+
+static void test_automatic_dead_letter_queue_rejects_what_would_not_read_back(void **state)
+{
+    (void)state;
+    static const char *const rejected[] = {"x-message-ttl=5", "x-queue-type=classic", "x-queue-mode=lazy",
+                                           "x-queue-type=quorum x-delivery-limit=-1"};
+    assert_true(create_with_amqp("x-queue-type=quorum"));
+    amqp_client_publish(&scene.amqp, "", "q", "poison");
+    for (int i = 0; i < 21; i++) {
+        pass_ms(50);
+        amqp_client_send(&scene.amqp,
+                         METHOD(BASIC_REJECT, .delivery_tag = amqp_client_get(&scene.amqp, "q", "poison"),
+                                .requeue = true));
+    }
+    pass_ms(3000);
+    expect_http("PUT /api/queues/%2F/q.dead {'durable':true,'arguments':{'x-queue-type':'classic'}}", 400,
+                "for the dead letters of");
+    amqp_client_declare(&scene.amqp, "q.dead", "");
+    amqp_client_declare(&scene.amqp, "q.dead", "x-queue-type=quorum");
+    for (uint16_t i = 0; i < COUNT_OF(rejected); i++) {
+        amqp_client_open_channel(&scene.amqp, (uint16_t)(10 + i));
+        assert_int_equal(
+            amqp_client_try(&scene.amqp, METHOD(QUEUE_DECLARE, .queue = TEXT("q.dead"), .durable = true,
+                                                .arguments = amqp_client_table(&scene.amqp, rejected[i]))),
+            406);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -365,6 +497,12 @@ int main(void)
         TEST(test_hints_of_an_amqp_client_read_back_but_are_not_compared),
         TEST(test_management_lists_of_missing_features_are_empty),
         TEST(test_other_questions_about_missing_features_get_an_answer),
+        cmocka_unit_test(test_users_and_permissions_are_empty_without_access_control),
+        TEST(test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues),
+        TEST(test_empty_alternate_exchange_is_none),
+        TEST(test_binding_with_a_list_and_a_table_is_exported_and_imported),
+        TEST(test_binary_definition_fails_only_a_complete_export_of_its_vhost),
+        TEST(test_automatic_dead_letter_queue_rejects_what_would_not_read_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

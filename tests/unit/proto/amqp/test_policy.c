@@ -49,6 +49,12 @@ static void test_definitions_are_translated_and_read_back_unchanged(void **state
     static const char *const cases[][3] = {
         {"'message-ttl': 5, 'max-length': 0", "queues,exchanges", "'ttl': '5ms', 'max-length': '0'"},
         {"'max-length-bytes': 9, 'alternate-exchange': 'e'", "all", "'max-bytes': '9', 'alternate': 'e'"},
+        {"'alternate-exchange': ''", "all", ""},
+        {"'flotilla-alternate': ''", "all", "'alternate': ''"},
+        {"'overflow': 'reject-publish-dlx'", "queues,exchanges",
+         "'overflow': 'reject-publish-dlx', 'quorum-overflow': 'drop-head'"},
+        {"'overflow': 'reject-publish-dlx', 'flotilla-quorum-overflow': 'reject-publish-dlx'",
+         "queues,exchanges", "'overflow': 'reject-publish-dlx'"},
         {"'delivery-limit': 5", "quorum-queues,exchanges", "'max-attempts': '6'"},
         {"'delivery-limit': -7", "quorum-queues,exchanges", "'max-attempts': 'none'"},
         {"'max-age': '1D'", "streams,exchanges", "'max-age': '86400000ms'"},

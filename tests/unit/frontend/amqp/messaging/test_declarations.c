@@ -85,9 +85,21 @@ static void test_unacknowledged_get_does_not_keep_a_classic_queue(void **state)
     assert_int_equal(amqp_client_try(c, METHOD(QUEUE_DECLARE, .queue = TEXT("jobs"), .passive = true)), 404);
 }
 
+static void test_quorum_queue_with_reject_publish_dlx_drops_its_head(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "a", "x-queue-type=quorum x-max-length=2 x-overflow=reject-publish-dlx");
+    for (char body[] = "0"; body[0] < '5'; body[0]++)
+        amqp_client_publish(c, "", "a", body);
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_get(c, "a", "3");
+    amqp_client_get(c, "a", "4");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_quorum_queue_with_reject_publish_dlx_drops_its_head),
         TEST(test_declaration_ignores_unknown_arguments_and_passive_flags),
         TEST(test_removing_what_is_absent_succeeds),
         TEST(test_exclusive_and_auto_delete_queues_end_with_their_users),
