@@ -78,7 +78,7 @@ def topics():
     create("planned", NODES, NODES, [1, 100001, 2])
     eventually(lambda: (column("planned", "replica_nodes")[:2], nodes_of("planned")[2]), ([NODES, NODES], NODES))
     create("pair", [100002, 100001])
-    eventually(lambda: nodes_of("pair"), [[2, 1, 3]])
+    eventually(lambda: nodes_of("pair"), [[2, 1]])  # Metadata omits the spare.
 
 
 def partitions():
