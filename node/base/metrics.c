@@ -1,6 +1,7 @@
 /* Implements the metrics registry and its Prometheus output. */
 #include "node/base/metrics.h"
 #include "node/base/assert.h"
+#include "node/base/metrics_durations.h"
 #include "node/base/metrics_read.h"
 #include "proto/util/memory.h"
 #include <math.h>
@@ -10,10 +11,12 @@
 #include <string.h>
 
 /* One step takes about 100 us. */
-enum { METRICS_PER_STEP = 500 };
+enum { LINES_PER_STEP = 500, LINES_PER_HISTOGRAM = 20 };
 
 /* Printed histograms have a bucket boundary at every power of two from 2^15 ns (33 us) to 2^34 ns (17 s). */
 enum { PRINTED_FIRST_BITS = 15, PRINTED_LAST_BITS = 34 };
+/* Printed durations have two boundaries for each power of ten: 1 ms, 4 ms, 10 ms, 30 ms, 100 ms and so on. */
+enum { PRINTED_DURATION_STEP = 3 };
 
 /* Writes the Prometheus escape of one byte of a label value and returns its length. Help texts use the same
  * escapes, except for the quote. */
@@ -105,6 +108,14 @@ void metrics_add_histogram(struct metrics *m, struct metric *metric, const char 
     metric->histogram = h;
 }
 
+void metrics_add_durations(struct metrics *m, struct metric *metric, const char *name, const char *help,
+                           const char *labels, const struct durations *d)
+{
+    add(m, metric, METRIC_HISTOGRAM, name, help, labels);
+    metric->kind = METRIC_COUNTER; /* It refers to counters. The family has the exported type. */
+    metric->counter = d->counts;
+}
+
 void metrics_borrow_labels(struct metric *metric, const char *labels)
 {
     ASSERT(!metric->owns_labels);
@@ -181,6 +192,27 @@ static void print_count(struct bytes *out, uint64_t count)
     print_text(out, "\n");
 }
 
+static void print_bucket(struct bytes *out, const struct metric_family *family, const struct metric *metric,
+                         double bound_s, uint64_t count)
+{
+    char le[48];
+    snprintf(le, sizeof(le), "le=\"%.9g\"", bound_s);
+    print_series(out, family, metric, "_bucket", le);
+    print_count(out, count);
+}
+
+static void print_totals(struct bytes *out, const struct metric_family *family, const struct metric *metric,
+                         uint64_t count, double sum_s)
+{
+    print_series(out, family, metric, "_bucket", "le=\"+Inf\"");
+    print_count(out, count);
+    print_series(out, family, metric, "_sum", "");
+    print_double(out, sum_s);
+    print_text(out, "\n");
+    print_series(out, family, metric, "_count", "");
+    print_count(out, count);
+}
+
 static void print_histogram(struct bytes *out, const struct metric_family *family,
                             const struct metric *metric)
 {
@@ -188,26 +220,34 @@ static void print_histogram(struct bytes *out, const struct metric_family *famil
     uint64_t below = 0;
     unsigned bucket = 0;
     for (unsigned bits = PRINTED_FIRST_BITS; bits <= PRINTED_LAST_BITS; bits++) {
-        char le[48];
         for (; bucket < histogram_bucket_of((uint64_t)1 << bits); bucket++)
             below += h->counts[bucket];
-        snprintf(le, sizeof(le), "le=\"%.9g\"", (double)((uint64_t)1 << bits) / 1e9);
-        print_series(out, family, metric, "_bucket", le);
-        print_count(out, below);
+        print_bucket(out, family, metric, (double)((uint64_t)1 << bits) / 1e9, below);
     }
-    print_series(out, family, metric, "_bucket", "le=\"+Inf\"");
-    print_count(out, h->count);
-    print_series(out, family, metric, "_sum", "");
-    print_double(out, (double)h->sum_ns / 1e9);
-    print_text(out, "\n");
-    print_series(out, family, metric, "_count", "");
-    print_count(out, h->count);
+    print_totals(out, family, metric, h->count, (double)h->sum_ns / 1e9);
+}
+
+static void print_durations(struct bytes *out, const struct metric_family *family,
+                            const struct metric *metric)
+{
+    const struct durations *d = (const struct durations *)metric->counter;
+    uint64_t below = 0;
+    for (unsigned bucket = 0; bucket < DURATION_BUCKETS - 1; bucket++) {
+        below += d->counts[bucket];
+        if (bucket % PRINTED_DURATION_STEP == 0)
+            print_bucket(out, family, metric, (double)duration_bounds_ms[bucket] / 1e3, below);
+    }
+    print_totals(out, family, metric, durations_count(d), (double)d->sum_ms / 1e3);
 }
 
 static void print_value(struct bytes *out, const struct metric_family *family, const struct metric *metric)
 {
     switch (metric->kind) {
     case METRIC_COUNTER:
+        if (family->kind == METRIC_HISTOGRAM) {
+            print_durations(out, family, metric);
+            break;
+        }
         print_series(out, family, metric, "", "");
         print_count(out, *metric->counter);
         break;
@@ -280,8 +320,10 @@ static void print_next(struct metrics_printer *p, struct bytes *out)
 
 bool metrics_print_some(struct metrics_printer *p, struct bytes *out)
 {
-    for (unsigned i = 0; i < METRICS_PER_STEP && p->family != NULL; i++)
+    for (unsigned lines = 0; lines < LINES_PER_STEP && p->family != NULL;) {
+        lines += p->family->kind == METRIC_HISTOGRAM ? LINES_PER_HISTOGRAM : 1;
         print_next(p, out);
+    }
     return p->family != NULL;
 }
 

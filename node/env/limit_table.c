@@ -394,7 +394,7 @@ static const struct limit_spec table[LIMIT_IDS] = {
     FIXED(FETCH_ORIGINS, "fetch_origins", "first fetches of Kafka consumers", "core", EVICTS, USER, 50000,
           0, 0, "commit offsets; until then, the lag of further consumers counts from offset 0"),
     CONFIGURED(HISTORY_SERIES, "history_series", "topics, queues and groups with a history", "core", DEGRADES,
-               USER, MEMORY, 1, 8, "delete unused ones, or raise memory-bytes; further ones have no chart"),
+               USER, MEMORY, 1, 8, "delete unused ones, or raise memory-bytes; further ones have no chart or histogram"),
     FIXED(HISTORY_REPORT_BYTES, "history_report_bytes", "bytes of figures for the history", "core", DEGRADES,
           USER, 6 * MIB, 32, 256, "add nodes or cores; further topics, queues and groups have no chart"),
 

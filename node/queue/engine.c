@@ -9,6 +9,7 @@
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/rate.h"
 #include "node/queue/leader/relocation.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/queue/table/state_entry.h"
@@ -825,6 +826,12 @@ void queue_engine_each_stats(struct queue_engine *e,
 {
     if (e->leader != NULL)
         leader_each_stats(e->leader, each, data);
+}
+
+const struct queue_timings *queue_engine_timings(const struct queue_engine *e, uint64_t queue_id)
+{
+    const struct served_queue *q = e->leader != NULL ? leader_find_queue(e->leader, queue_id) : NULL;
+    return q != NULL ? timings_of_term(q) : NULL;
 }
 
 struct queue_engine_probe queue_engine_probe(const struct queue_engine *e)

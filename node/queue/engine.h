@@ -53,5 +53,8 @@ uint64_t queue_engine_take_moved_keys(struct queue_engine *e);
 void queue_engine_each_stats(struct queue_engine *e,
                              void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                              void *data);
+/* Returns all samples of the current leader, or NULL if it has delivered nothing, or the engine does not
+ * lead the queue. They are valid until the engine's next event. */
+const struct queue_timings *queue_engine_timings(const struct queue_engine *e, uint64_t queue_id);
 
 #endif

@@ -64,6 +64,7 @@ struct runtime_metrics {
     struct dead_letter_target *dead_letter_targets; /* Hash table, keyed by virtual host and name. */
     struct list active, idle, due; /* Engines. The current refresh still has to visit those that are due. */
     uint64_t generation, moved_keys;
+    uint64_t timing_series; /* The number of series that have histograms. */
     struct env_timer refresh;
     struct metric node_metrics[4];
 };

@@ -2,8 +2,12 @@
  * that were active, and a fixed number of the others, because retention changes counts without an event. */
 #include "node/queue/runtime_internal.h"
 
+#include "node/base/metrics_durations.h"
+#include "node/env/limit_usage.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/runtime_figures.h"
+#include "node/security/fair_pool.h"
+#include "proto/queue/timings.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -72,6 +76,14 @@ struct queue_series_key {
     uint64_t log_id;
 };
 
+/* The histograms of a partition. They are 38 series, so they begin with its first delivery, and count towards
+ * LIMIT_HISTORY_SERIES as a table of their own. */
+struct timing_series {
+    struct queue_timings timings;
+    struct metric metrics[QUEUE_TIMINGS];
+    struct fair_hold share;
+};
+
 struct queue_series {
     struct queue_series_key key;
     uint64_t generation; /* The last refresh that found the partition. */
@@ -86,6 +98,7 @@ struct queue_series {
     struct metric metrics[GAUGES + COUNTERS];
     uint64_t removed[QUEUE_RULES];
     struct metric removed_metrics[QUEUE_RULES]; /* Only those of the rules that have removed a message. */
+    struct timing_series *timing;               /* May be NULL. */
     UT_hash_handle hh;
 };
 
@@ -175,6 +188,40 @@ static void series_set(struct queue_series *series, const struct queue_stats *s,
     series->obstacles = s->obstacles;
 }
 
+static void add_timing_series(struct queue_runtime *runtime, struct queue_series *series,
+                              const struct queue_meta *q)
+{
+    struct runtime_metrics *metrics = &runtime->metrics;
+    struct fair_hold share = {0};
+    if (!limit_admits(series->env, LIMIT_HISTORY_SERIES, metrics->timing_series + 1) ||
+        !fair_table_take(&share, series->env, LIMIT_HISTORY_SERIES, metrics, q->user, 1))
+        return;
+    limit_report(series->env, LIMIT_HISTORY_SERIES, metrics, ++metrics->timing_series);
+    struct timing_series *t = series->timing = memory_zalloc(sizeof *t);
+    t->share = share;
+    metrics_add_durations(runtime->options.metrics, &t->metrics[TIMING_WAITING],
+                          "flotilla_queue_waiting_seconds",
+                          "Time from a message's timestamp or due time to its first delivery.", NULL,
+                          &t->timings.of[TIMING_WAITING]);
+    metrics_add_durations(runtime->options.metrics, &t->metrics[TIMING_HANDLING],
+                          "flotilla_queue_handling_seconds",
+                          "Time from a delivery to its acknowledgement, release or failure.", NULL,
+                          &t->timings.of[TIMING_HANDLING]);
+    for (int i = 0; i < QUEUE_TIMINGS; i++)
+        metrics_borrow_labels(&t->metrics[i], series->labels);
+}
+
+static void remove_timing_series(struct runtime_metrics *metrics, struct queue_series *series)
+{
+    if (series->timing == NULL)
+        return;
+    for (int i = 0; i < QUEUE_TIMINGS; i++)
+        metrics_remove(&series->timing->metrics[i]);
+    fair_hold_close(&series->timing->share);
+    limit_report(series->env, LIMIT_HISTORY_SERIES, metrics, --metrics->timing_series);
+    free(series->timing);
+}
+
 /* Removes the series that the current refresh has not visited. */
 static void sweep(struct runtime_metrics *metrics, struct running_engine *h)
 {
@@ -188,6 +235,7 @@ static void sweep(struct runtime_metrics *metrics, struct running_engine *h)
         for (int rule = 0; rule < QUEUE_RULES; rule++)
             if (series->removed[rule] > 0)
                 metrics_remove(&series->removed_metrics[rule]);
+        remove_timing_series(metrics, series);
         list_remove(node);
         free(series->labels);
         HASH_DEL(metrics->series, series);
@@ -263,6 +311,15 @@ static void set_removed(const struct walk *walk, struct queue_series *series, co
     }
 }
 
+static void set_timings(const struct walk *walk, struct queue_series *series, const struct queue_meta *q)
+{
+    const struct queue_timings *timings = queue_engine_timings(walk->engine->engine, q->id);
+    if (timings != NULL && series->timing == NULL)
+        add_timing_series(walk->runtime, series, q);
+    if (timings != NULL && series->timing != NULL)
+        series->timing->timings = *timings;
+}
+
 static bool has_obstacle(const struct queue_obstacles *o)
 {
     return o->move != OBSTACLE_NONE || o->transaction != OBSTACLE_NONE;
@@ -294,6 +351,7 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     series->generation = metrics->generation;
     series_set(series, stats, q, find_target(metrics, q->vhost, q->name, false) != NULL);
     set_removed(walk, series, q, stats);
+    set_timings(walk, series, q);
 }
 
 /* Returns the number of queues that it has visited. */

@@ -67,7 +67,7 @@ def start_cluster():
 
 
 def start_traffic():
-    """Leaves a lag of 30 records, 7 ready messages and 3 dead letters, and starts a producer and a consumer."""
+    """Leaves a lag of 30 records, 7 ready messages and 3 dead letters, and starts a producer and two consumers."""
     for topic in "orders", "invoices":
         flotilla(f"topic create {topic} --partitions 3 --replicas 3")
     flotilla("produce invoices --partition 0", lines=50)
@@ -75,10 +75,11 @@ def start_traffic():
     flotilla("queue create emails")
     flotilla("queue send emails", lines=10)
     flotilla("queue receive emails --count 3 --outcome reject")
+    flotilla("queue create packing --topic orders")
     with open(f"{directory}/orders", "w") as f:
         f.writelines(f"{key}:order\n" for key in range(30000))
     for arguments in (["produce", "orders", "--key-separator", ":", "--rate", "100", "--file", f.name],
-                      ["consume", "orders", "--group", "shipping"]):
+                      ["consume", "orders", "--group", "shipping"], ["queue", "receive", "packing", "--follow"]):
         processes.append(subprocess.Popen([f"{build}/flotilla", *arguments], stdout=subprocess.DEVNULL))
 
 
@@ -193,6 +194,8 @@ def test_panels_show_the_traffic(prometheus):
     prometheus.expect("Consumer lag", "billing on invoices", 30)
     prometheus.expect("Ready messages", "emails in /", 7)
     prometheus.expect("Dead letters", "emails.dead in /", 3)
+    for title in "Waiting time", "Handling time":
+        prometheus.expect(title, "p50 of packing in /", 0, 600)
 
 
 def test_selected_node_hides_the_others(prometheus, instances):

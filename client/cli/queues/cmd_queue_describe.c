@@ -210,6 +210,25 @@ static void print_redrive(const json_t *t)
         display_field("", "%s", cli_member_text(t, "error"));
 }
 
+static const char *duration_of(char text[DISPLAY_TEXT_SIZE], const json_t *timing, const char *name)
+{
+    const int64_t ms = cli_member_integer(timing, name);
+    if (ms < 1000 || ms >= 10000)
+        return display_age(text, ms);
+    snprintf(text, DISPLAY_TEXT_SIZE, "%.1fs", (double)ms / 1000);
+    return text;
+}
+
+/* `timing` may be NULL. */
+static void print_timing(const char *label, const json_t *timing)
+{
+    char p50[DISPLAY_TEXT_SIZE], p99[DISPLAY_TEXT_SIZE], max[DISPLAY_TEXT_SIZE], count[DISPLAY_TEXT_SIZE];
+    if (timing != NULL)
+        display_field(label, "median %s, p99 %s, longest %s (of %s in the last 5 to 10 minutes)",
+                      duration_of(p50, timing, "p50_ms"), duration_of(p99, timing, "p99_ms"),
+                      duration_of(max, timing, "max_ms"), count_of(count, timing, "count"));
+}
+
 static void print_counts(const json_t *q)
 {
     char text[DISPLAY_TEXT_SIZE];
@@ -227,6 +246,8 @@ static void print_counts(const json_t *q)
                       cli_member(q, "dead_letters") != NULL ? count_of(text, q, "dead_letters") : "unknown",
                       cli_member_text(q, "dead_letter_queue"));
     display_field("Oldest", "%s", oldest_of(text, q));
+    print_timing("Waited", cli_member(q, "waiting_time"));
+    print_timing("Handled in", cli_member(q, "handling_time"));
     const bool is_unattended = cli_member_integer(q, "ready") > 0 &&
                                cli_member_integer(q, "consumers") == 0 &&
                                cli_member_integer(q, "in_flight") == 0;

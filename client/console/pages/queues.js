@@ -172,6 +172,8 @@ export const Queue = component(({ name }) => {
     }
   }
 
+  const timingFigure = (label, timing) => timing && keyFigure(label, html`${fmt.duration(timing.p50_ms)}
+    <small class="muted" title=${`${fmt.plural(timing.count, 'sample')} in the last 5 to 10 minutes; the longest took ${fmt.duration(timing.max_ms)}`}>p99 ${fmt.duration(timing.p99_ms)}</small>`);
   const queueFigures = data => html`
     <dl class="figures">
       ${keyFigure('Ready', fmt.count(data.ready))}
@@ -181,6 +183,8 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Published', fmt.rate(queue.rate(q => q.published)))}
       ${keyFigure('Acknowledged', fmt.rate(queue.rate(q => q.acknowledged)))}
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
+      ${timingFigure('Median wait', data.waiting_time)}
+      ${timingFigure('Median handling', data.handling_time)}
       ${data.owner && keyFigure('Owner', data.owner)}
       ${data.managed_by && keyFigure('Managed by', data.managed_by)}
     </dl>

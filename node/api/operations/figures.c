@@ -5,6 +5,7 @@
 #include "node/api/values.h"
 #include "node/service/groups/lag.h"
 #include "node/service/topic_figures.h"
+#include "proto/queue/timings.h"
 #include "proto/util/memory.h"
 #include <string.h>
 
@@ -264,6 +265,28 @@ static json_t *describe_removed(const struct queue_stats *s)
     return removed;
 }
 
+const struct field queue_timing_fields[] = {
+    INTEGER("count", REQUIRED, "The samples of the last 5 to 10 minutes, under the current leaders."),
+    INTEGER("p50_ms", REQUIRED, "Their estimated median."),
+    INTEGER("p90_ms", REQUIRED, "Their estimated 90th percentile."),
+    INTEGER("p99_ms", REQUIRED, "Their estimated 99th percentile."),
+    INTEGER("max_ms", REQUIRED, "The longest of them."),
+    {0}};
+
+static void set_timing(json_t *item, const char *name, const struct durations *d)
+{
+    const uint64_t count = durations_count(d);
+    if (count == 0)
+        return;
+    json_t *timing = json_object();
+    row_set_integer(timing, "count", (int64_t)count);
+    row_set_integer(timing, "p50_ms", (int64_t)durations_percentile_ms(d, 50));
+    row_set_integer(timing, "p90_ms", (int64_t)durations_percentile_ms(d, 90));
+    row_set_integer(timing, "p99_ms", (int64_t)durations_percentile_ms(d, 99));
+    row_set_integer(timing, "max_ms", (int64_t)d->max_ms);
+    json_object_set_new(item, name, timing);
+}
+
 static void set_queue_figures(json_t *item, const struct inspect_req *described)
 {
     const struct queue_stats *s = &described->stats;
@@ -281,6 +304,10 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     row_set_integer(item, "moving", (int64_t)s->moving);
     row_set_integer(item, "waiting_dead_letters", (int64_t)s->waiting);
     row_set_integer(item, "oldest_age_ms", (int64_t)s->oldest_age_ms);
+    if (described->timings != NULL) {
+        set_timing(item, "waiting_time", &described->timings->of[TIMING_WAITING]);
+        set_timing(item, "handling_time", &described->timings->of[TIMING_HANDLING]);
+    }
     row_set_integer(item, "published", (int64_t)s->published);
     row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);
     row_set_integer(item, "retried", (int64_t)s->retried);

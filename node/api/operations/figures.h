@@ -36,7 +36,7 @@ void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done
  * gather_rows. */
 void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
 
-extern const struct field queue_removed_fields[];
+extern const struct field queue_removed_fields[], queue_timing_fields[];
 #define QUEUE_FIGURE_FIELDS                                                                                  \
     INTEGER("leader", OPTIONAL, "The node that leads the first partition."),                                 \
         INTEGER("consumers", OPTIONAL, "The number of consumers."),                                          \
@@ -47,6 +47,10 @@ extern const struct field queue_removed_fields[];
         INTEGER("moving", OPTIONAL, "Messages on the way to another queue."),                                \
         INTEGER("waiting_dead_letters", OPTIONAL, "The part of moving that a target could not take yet."),   \
         INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."),     \
+        OBJECT("waiting_time", OPTIONAL, queue_timing_fields,                                                \
+               "From being available to the first delivery."),                                               \
+        OBJECT("handling_time", OPTIONAL, queue_timing_fields,                                               \
+               "From a delivery to its settlement or failure."),                                             \
         INTEGER("published", OPTIONAL,                                                                       \
                 "Messages that have come in since the queue's creation. Each is in one of ready, "           \
                 "in_flight, delayed, moving, acknowledged, dead_lettered and removed."),                     \

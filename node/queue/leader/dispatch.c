@@ -14,6 +14,7 @@
 #include "node/queue/leader/suspects.h"
 #include "node/queue/leader/takes.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
 #include "proto/util/units.h"
 
@@ -238,6 +239,8 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
         credit->messages--;
         credit->bytes -= (int64_t)run->record.encoded.size;
         replay_note_lease(q, run);
+        if (lease.deliveries == 1)
+            timings_note_first_delivery(q, &run->record.facts);
         run_add(q, run);
     } while (range_count(&run->range) < limit && credit_is_left(credit) && !output_is_full(delivery) &&
              run_find_more(q, run) && !backlog_is_stale(q, &run->record) && replay_allows(q, run) &&
@@ -248,6 +251,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     PLAN(q, OPERATION_PUT, .range = lease);
     served_queue_count_deliveries(q, TOTAL_LEASED, range_count(&lease));
     marks_note_lease(q, &lease);
+    timings_note_lease(q, &lease);
 
     rate_charge(q, range_count(&lease));
     if (lease.time_ms != 0)

@@ -20,6 +20,7 @@
 #include "node/queue/leader/search.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/takes.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/stream/stream_index.h"
@@ -353,6 +354,7 @@ static bool on_operation(void *data, const struct operation *op)
     struct served_queue *q = leader_find_queue(data, op->queue_id);
     if (q == NULL)
         return false;
+    timings_note_operation(q, op);
     searches_note_operation(q, op);
     return queue_reader_note_operation(q, op);
 }

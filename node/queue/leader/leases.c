@@ -5,6 +5,7 @@
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/backoff.h"
@@ -77,6 +78,7 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
  * redeliveries. */
 static void put_back_unsent(struct served_queue *q, struct range range)
 {
+    timings_note_unsent(q, &range);
     range.deliveries--;
     if (range.deliveries == 0) {
         if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER))

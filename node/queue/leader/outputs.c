@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "proto/queue/timings.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -50,6 +51,7 @@ void output_destroy(struct output *o)
     bytes_close(&o->holders);
     free(o->message);
     free(o->stats);
+    free(o->timings);
     free(o);
 }
 
@@ -189,6 +191,25 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->end_offset = stats->position.end_offset;
 }
 
+struct encoded_timings {
+    Flotilla__Durations messages[QUEUE_TIMINGS], *pointers[QUEUE_TIMINGS];
+};
+
+/* `out` then refers to `timings` and `storage`. */
+static void encode_timings(struct queue_timings *timings, struct encoded_timings *storage,
+                           Flotilla__QueueStats *out)
+{
+    for (enum queue_timing timing = 0; timing < QUEUE_TIMINGS; timing++) {
+        Flotilla__Durations *m = storage->pointers[timing] = &storage->messages[timing];
+        flotilla__durations__init(m);
+        m->counts = timings->of[timing].counts;
+        m->max_ms = timings->of[timing].max_ms;
+        m->n_counts = durations_bucket_of(m->max_ms) + 1;
+    }
+    out->timings = storage->pointers;
+    out->n_timings = QUEUE_TIMINGS;
+}
+
 void outputs_send_now(struct outputs *outputs, struct output *o)
 {
     Flotilla__QueueResult *result = &o->result;
@@ -207,6 +228,7 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
     Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
     Flotilla__QueueAdvisory advisory = FLOTILLA__QUEUE_ADVISORY__INIT;
     Flotilla__QueueActive active = FLOTILLA__QUEUE_ACTIVE__INIT;
+    struct encoded_timings timings;
     frame.body_case = o->kind;
     switch (o->kind) {
     case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
@@ -244,6 +266,8 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
             encode_stats(o->stats, &stats);
             result->stats = &stats;
         }
+        if (o->timings != NULL)
+            encode_timings(o->timings, &timings, &stats);
         result->verdicts = (ProtobufCBinaryData){o->verdicts.size, o->verdicts.data};
         result->held_ms = (int64_t *)o->held_ms.data;
         result->n_held_ms = COUNT_OF(o->held_ms, int64_t);

@@ -27,11 +27,12 @@ void recipient_send(const struct recipient *to, const struct queue_engine_runtim
 struct output {
     struct recipient to;
     Flotilla__QueueFrame__BodyCase kind;
-    Flotilla__QueueResult result; /* Its scalar fields. They also serve `detached` and `offer`. */
-    char *message;                /* Owned; may be NULL. The subject of an advisory. */
-    struct queue_stats *stats;    /* Owned; may be NULL. */
-    struct bytes verdicts;        /* Or the body of an advisory. */
-    struct bytes held_ms;         /* Of int64_t. */
+    Flotilla__QueueResult result;  /* Its scalar fields. They also serve `detached` and `offer`. */
+    char *message;                 /* Owned; may be NULL. The subject of an advisory. */
+    struct queue_stats *stats;     /* Owned; may be NULL. */
+    struct queue_timings *timings; /* Owned, and sent with `stats`. May be NULL. */
+    struct bytes verdicts;         /* Or the body of an advisory. */
+    struct bytes held_ms;          /* Of int64_t. */
     bool is_repeated, is_active;
     size_t payload_bytes; /* Read-only. */
 

@@ -14,6 +14,7 @@
 #include "node/queue/leader/sparing.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/suspects.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
@@ -204,6 +205,7 @@ static struct output *describe(struct served_queue *q, const struct leader_reque
         stats.last_failure = *q->last_failure;
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof(stats));
+    o->timings = timings_copy_recent(q);
     if (r->lists_holders) {
         list_holders(&q->state->open, RANGES_BY_HOLDER, o);
         list_holders(&q->state->open, RANGES_MOVING, o);

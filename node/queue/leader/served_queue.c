@@ -26,6 +26,7 @@
 #include "node/queue/leader/search.h"
 #include "node/queue/leader/takes.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
 #include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
@@ -250,6 +251,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     line_destroy(q->line);
     searches_destroy(q);
     rate_destroy(q->rate);
+    timings_destroy(q);
     relocation_close(q);
     limits_destroy(q->limits);
     listing_reset(q);

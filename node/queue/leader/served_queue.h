@@ -176,6 +176,7 @@ struct served_queue {
     struct searches *searches;
     struct limits *limits;
     struct rate *rate;
+    struct timings *timings;            /* Private to timings.c. NULL before the first delivery. */
     struct queue_failure *last_failure; /* Owned; NULL before the first failure. */
     struct listing *listing;            /* Private to listing.c. */
     struct list requests;

@@ -1,5 +1,8 @@
 /* Tests the series that the leaders of queues export (node/queue/runtime_metrics.c). */
 #include "node/app/node_internal.h"
+#include "node/env/limit_usage.h"
+#include "node/service/queues/consume/leases.h"
+#include "proto/queue/timings.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -209,6 +212,158 @@ static void test_transient_queue_has_no_series(void **state)
     assert_int_equal(find("flotilla_queue_consumers{").count, 1);
 }
 
+/* ---- waiting and handling times ---- */
+
+/* Returns the number of samples of "q" up to a bound in seconds. */
+static unsigned samples(const char *histogram, const char *bound)
+{
+    char line[LINE_SIZE];
+    snprintf(line, sizeof(line),
+             "\nflotilla_queue_%s_seconds_bucket{vhost=\"/\",queue=\"q\",partition=\"0\",le=\"%s\"} ",
+             histogram, bound);
+    struct matches found = find(line);
+    assert_int_equal(found.count, 1);
+    return (unsigned)found.value;
+}
+
+static struct queue_timings described;
+
+static void on_described(struct inspect_req *req, int status)
+{
+    described = req->timings != NULL ? *req->timings : (struct queue_timings){0};
+    on_inspected(req, status);
+}
+
+static const struct durations *describe(enum queue_timing timing)
+{
+    struct call_outcome outcome = {0};
+    struct inspect_req req = {.data = &outcome};
+    queue_describe(&f.at[f.follower].session, &req, f.queue_id, false, on_described);
+    assert_int_equal(await_call(&f.cluster, &outcome), 0);
+    return &described.of[timing];
+}
+
+static void test_each_message_of_one_lease_has_its_own_times(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    publish(30);
+    router_fixture_run(&f, 50000);
+    publish(70);
+    router_fixture_run(&f, 5000);
+    test_consume(r, &f.at[f.follower], f.queue_id, 100);
+    test_receiver_expect(r, 100);
+    test_settle(r, 90, OUTCOME_DONE);
+    router_fixture_run(&f, 15000);
+    test_settle(r, 10, OUTCOME_DONE);
+    refresh();
+
+    assert_int_equal(samples("waiting", "3"), 0);
+    assert_int_equal(samples("waiting", "30"), 70);
+    assert_int_equal(samples("waiting", "100"), 100);
+    assert_in_range(value("waiting_seconds_sum", "q"), 30 * 55 + 70 * 5, 30 * 56 + 70 * 6);
+    assert_int_equal(samples("handling", "10"), 90);
+    assert_int_equal(samples("handling", "30"), 100);
+    assert_in_range(durations_percentile_ms(describe(TIMING_WAITING), 50), 5000, 7000);
+    assert_in_range(durations_percentile_ms(describe(TIMING_HANDLING), 90), 0, 1000);
+    assert_in_range(durations_percentile_ms(describe(TIMING_HANDLING), 99), 15000, 16000);
+
+    router_fixture_run(&f, 10 * 60000); /* Only a description forgets. */
+    assert_int_equal(durations_count(describe(TIMING_HANDLING)), 0);
+    assert_int_equal(value("handling_seconds_count", "q"), 100);
+}
+
+static void test_each_attempt_has_a_handling_time_and_only_the_first_a_wait(void **state)
+{
+    (void)state;
+    static const enum message_outcome outcomes[] = {OUTCOME_RETRY, OUTCOME_RELEASE, OUTCOME_DEAD};
+    router_fixture_declare(&f, "dead-letter=drop backoff-min=1ms backoff-max=1ms");
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    publish(1);
+    for (unsigned i = 0; i < 3; i++) {
+        test_receiver_expect(r, i + 1);
+        router_fixture_run(&f, 1000);
+        test_settle(r, 1, outcomes[i]);
+    }
+    refresh();
+    assert_int_equal(value("waiting_seconds_count", "q"), 1);
+    assert_int_equal(samples("handling", "1"), 0);
+    assert_int_equal(samples("handling", "3"), 3);
+    assert_int_equal(value("handling_seconds_count", "q"), 3);
+}
+
+static void on_received(void *outcome, int status)
+{
+    *(struct call_outcome *)outcome = (struct call_outcome){true, status};
+}
+
+static bool ignore_delivery(void *data, const struct delivery *delivery)
+{
+    (void)data;
+    (void)delivery;
+    return true;
+}
+
+static void test_expired_detached_lease_counts_with_its_whole_length(void **state)
+{
+    (void)state;
+    struct call_outcome outcome = {0};
+    router_fixture_declare(&f, "");
+    publish(1);
+    struct lease_receive req = {
+        f.queue_id,         1, 4096, .lease_ms = 5000, .data = &outcome, .deliver = ignore_delivery,
+        .done = on_received};
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &req), 0);
+    assert_int_equal(await_call(&f.cluster, &outcome), 0);
+    router_fixture_run(&f, 8000);
+    assert_int_equal(value("waiting_seconds_count", "q"), 1);
+    assert_int_equal(value("handling_seconds_count", "q"), 1);
+    assert_int_equal(value("handling_seconds_sum", "q"), 5);
+}
+
+static void test_delay_is_no_waiting_time(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "delay=20s");
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    publish(1);
+    router_fixture_run(&f, 25000);
+    assert_int_equal(samples("waiting", "1"), 1);
+}
+
+static void test_delivery_of_an_earlier_leader_has_no_handling_time(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 10);
+    publish(3);
+    test_receiver_expect(r, 3);
+    local_nodes_stop_node(&f.cluster, f.leader, true);
+    refresh();
+    publish(2);
+    test_receiver_expect(r, 5);
+    test_settle(r, 5, OUTCOME_DONE);
+    refresh();
+    assert_int_equal(value("acknowledged_total", "q"), 5);
+    assert_int_equal(value("handling_seconds_count", "q"), 2);
+}
+
+static void test_histograms_obey_the_limit_and_descriptions_sum_all_partitions(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < f.cluster.count; i++)
+        limit_override(f.cluster.nodes[i]->service.env, LIMIT_HISTORY_SERIES, 1);
+    router_fixture_declare(&f, "partitions=6");
+    test_consume(r, &f.at[f.follower], f.queue_id, 100);
+    r->acknowledges = true;
+    for (unsigned i = 0; i < 60; i++)
+        publish(1);
+    refresh();
+    assert_int_equal(find("\nflotilla_queue_waiting_seconds_count{").count, f.cluster.count);
+    assert_int_equal(durations_count(describe(TIMING_WAITING)), 60);
+    assert_int_equal(durations_count(describe(TIMING_HANDLING)), 60);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -221,6 +376,12 @@ int main(void)
         TEST(test_series_follow_the_leader_and_keep_their_counters),
         TEST(test_names_with_special_bytes_are_encoded_completely),
         TEST(test_transient_queue_has_no_series),
+        TEST(test_each_message_of_one_lease_has_its_own_times),
+        TEST(test_each_attempt_has_a_handling_time_and_only_the_first_a_wait),
+        TEST(test_expired_detached_lease_counts_with_its_whole_length),
+        TEST(test_delay_is_no_waiting_time),
+        TEST(test_delivery_of_an_earlier_leader_has_no_handling_time),
+        TEST(test_histograms_obey_the_limit_and_descriptions_sum_all_partitions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@
 #include "node/service/removal/survey.h"
 #include "proto/queue/edit.h"
 #include "proto/queue/position.h"
+#include "proto/queue/timings.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -55,6 +56,7 @@ struct inspect_op {
 
     struct part *parts;
     struct queue_stats *partitions; /* For a describe. */
+    struct queue_timings *timings;  /* Owned; may be NULL. */
     uint32_t partition_count, part_count, open_parts;
     struct partition_query stream_range;
     struct routing_wait lease_wait;
@@ -77,9 +79,11 @@ static void deliver(struct async *a)
     inspect_cb cb = op->cb;
     int status = a->status;
     struct queue_stats *partitions = op->partitions;
+    struct queue_timings *timings = op->timings;
     if (status == 0 && partitions != NULL) {
         req->partitions = partitions;
         req->partition_count = op->partition_count;
+        req->timings = timings;
     }
     list_remove(&op->node);
     free(op->parts);
@@ -87,6 +91,7 @@ static void deliver(struct async *a)
     req->op = NULL;
     cb(req, status);
     free(partitions);
+    free(timings);
 }
 
 static void stop_waiting(struct inspect_op *op)
@@ -218,6 +223,19 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     }
     if (sum->obstacles.transaction == OBSTACLE_NONE && part->transaction_obstacle < QUEUE_OBSTACLES)
         sum->obstacles.transaction = part->transaction_obstacle;
+}
+
+static void add_timings(struct inspect_op *op, const Flotilla__QueueStats *part)
+{
+    if (part->n_timings > 0 && op->timings == NULL)
+        op->timings = memory_zalloc(sizeof *op->timings);
+    for (size_t timing = 0; timing < part->n_timings && timing < QUEUE_TIMINGS; timing++) {
+        const Flotilla__Durations *m = part->timings[timing];
+        struct durations decoded = {.max_ms = m->max_ms};
+        for (size_t i = 0; i < m->n_counts && i < DURATION_BUCKETS; i++)
+            decoded.counts[i] = m->counts[i];
+        durations_add(&op->timings->of[timing], &decoded);
+    }
 }
 
 static void add_message_details(struct inspect_op *op, const Flotilla__QueueStats *part)
@@ -433,6 +451,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     op->req->count += result->count;
     if (result->stats != NULL) {
         add_stats(&op->req->stats, result->stats);
+        add_timings(op, result->stats);
         add_message_details(op, result->stats);
     }
     if (result->stats != NULL && op->partitions != NULL)

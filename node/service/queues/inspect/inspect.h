@@ -63,7 +63,8 @@ struct inspect_req {
      * during the callback. */
     const struct queue_stats *partitions;
     uint32_t partition_count;
-    bool has_more_holds; /* True if queue_list_holds has reached a limit. */
+    const struct queue_timings *timings; /* Their sum, valid like them. NULL if no leader has any. */
+    bool has_more_holds;                 /* True if queue_list_holds has reached a limit. */
 
     struct inspect_op *op; /* Private. */
 };
