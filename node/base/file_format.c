@@ -13,7 +13,7 @@ static const struct file_format formats[FILE_KINDS] = {
     [FILE_WAL] = {"FTWL", 1, .is_derived = false},
     [FILE_INDEX] = {"FTIX", 1, .is_derived = true},
     [FILE_CLEAN_MARKER] = {"FTCL", 1, .is_derived = true},
-    [FILE_TRACE_INDEX] = {"FTTR", 1, .is_derived = true},
+    [FILE_TRACE_INDEX] = {"FTTR", 2, .is_derived = true},
     [FILE_SIDE_INDEX] = {"FTSD", 1, .is_derived = true},
     [FILE_SUBJECT_INDEX] = {"FTSJ", 1, .is_derived = true},
     [FILE_ID_INDEX] = {"FTID", 1, .is_derived = true},

@@ -215,6 +215,19 @@ def check_published_messages_keep_the_trace_context(c, nodes):
     for invalid in "A=1", "a=", "a=1=2", "a", ",".join(f"k{n}=1" for n in range(33)):
         assert stored({"traceparent": PARENT, "tracestate": invalid}) == {"traceparent": PARENT}, invalid
     assert stored({"traceparent": PARENT, "tracestate": "a=1", "TraceState": "b=2"})["tracestate"] == "a=1,b=2"
+
+    short, span = "a3ce929d0e0e4700", "00f067aa0ba902b7"
+    b3, multiple = f"{short}-{span}", {"X-B3-TraceId": short, "x-b3-spanid": span}
+    for sampling, field in ({}, ""), ({"X-B3-Sampled": "0"}, "-0"), ({"X-B3-Sampled": "true"}, "-1"), ({"X-B3-Flags": "1"}, "-d"):
+        assert stored(multiple | sampling) == {"b3": b3 + field}
+    assert stored(multiple | {"B3": (padded := f"{'0' * 16}{b3}-1-{span}")}) == {"b3": padded}
+    assert sqs.send("POST", "/", json.dumps(batch), {"X-Amz-Target": "AmazonSQS.SendMessageBatch", **multiple})[0] == 200
+    assert stored({"traceparent": PARENT, "b3": b3}, own := {"spanTraceId": short}) == own
+    for traced_id in short, "0" * 16 + short, padded:
+        assert len(api("GET", "/traces/" + traced_id)["messages"]) == 8
+    for invalid in "0", short, b3 + "-", b3 + "-2", b3.upper(), f"{'0' * 16}-{span}", padded + "0", padded + "0" * 100:
+        assert stored({"b3": invalid}) == {}, invalid
+    assert stored({"X-B3-TraceId": short}) == {}
     assert "UTF-8" in api("POST", "/topics/traced/records", {"value": "x"}, 400, {"X-Correlation-ID": "\xff"})["detail"]
 
 

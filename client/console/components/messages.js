@@ -15,7 +15,7 @@ const TAIL_MESSAGES = 200, TAIL_REDRAW_MS = 200;
 const PAGE_REQUESTS_MAX = 20; // A search pauses after this many steps, so that a forgotten tab does not read a whole topic.
 
 // The headers that the node indexes (docs/how-to/trace.md), without their separators.
-const ID_HEADER = /^((x|kafka|amqp|jms)?correlationid|x?requestid|traceparent)$/i;
+const ID_HEADER = /^((x|kafka|amqp|jms)?correlationid|x?requestid|traceparent|b3|(xb3|span)traceid)$/i;
 const BINARY_UUID = /^.{8}[\x80-\xbf].{7}$/s; // 16 bytes with the variant bits of RFC 9562.
 
 /** Returns the id by which a header's message can be traced, or undefined. */
@@ -23,6 +23,7 @@ function traceId({ name = '', value, value_base64: base64 = '' }) {
   if (!ID_HEADER.test(name.replace(/[-_.]/g, ''))) return undefined;
   const binary = atob(base64);
   if (BINARY_UUID.test(binary)) return fmt.hex(binary).replaceAll(' ', '').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+  if (/^b3$/i.test(name)) return /^"?([0-9a-f]{16}|[0-9a-f]{32})-/.exec(value)?.[1];
   return /^traceparent$/i.test(name) ? value?.split('-')[1] : value;
 }
 

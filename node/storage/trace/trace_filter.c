@@ -10,7 +10,11 @@ enum {
     /* These two give one false positive in 24,000 filters. */
     FILTER_BYTES_PER_ID = 3,
     FILTER_PROBES = 8,
-    FILTER_BYTES_MIN = 64,
+    /* A chunk in a bucket is never rewritten, and has no field for the version of proto/trace_id.h's rules.
+     * The size of its filter, modulo FILTER_BYTES_PER_ID, gives it instead. Version 1 lacks b3's ids. */
+    FILTER_VERSION = 2,
+    FILTER_BYTES_MIN = 21 * FILTER_BYTES_PER_ID + FILTER_VERSION,
+    FILTER_IDS_MAX = (TRACE_FILTER_BYTES_MAX - FILTER_BYTES_MIN) / FILTER_BYTES_PER_ID,
 };
 
 /* Returns the next bit of an id. `state` starts as its hash. The generator is Knuth's for MMIX. */
@@ -30,12 +34,14 @@ static void filter_add(unsigned char *filter, size_t size, uint64_t hash)
 
 bool trace_filter_may_have(const unsigned char *filter, size_t size, uint64_t hash)
 {
-    for (unsigned i = 0; size > 0 && i < FILTER_PROBES; i++) {
+    if (size % FILTER_BYTES_PER_ID != FILTER_VERSION)
+        return size > 0;
+    for (unsigned i = 0; i < FILTER_PROBES; i++) {
         size_t bit = next_bit(&hash, size);
         if ((filter[bit / 8] >> bit % 8 & 1) == 0)
             return false;
     }
-    return size > 0;
+    return true;
 }
 
 ssize_t trace_hash_batch(struct bytes *hashes, struct batch_reader *reader, struct decode_job *job,
@@ -55,7 +61,7 @@ ssize_t trace_hash_batch(struct bytes *hashes, struct batch_reader *reader, stru
 
 size_t trace_filter_size(const struct bytes *hashes)
 {
-    return min_size(FILTER_BYTES_MIN + hashes->size / 4 * FILTER_BYTES_PER_ID, TRACE_FILTER_BYTES_MAX);
+    return FILTER_BYTES_MIN + min_size(hashes->size / 4, FILTER_IDS_MAX) * FILTER_BYTES_PER_ID;
 }
 
 void trace_filter_encode(const struct bytes *hashes, size_t size, struct bytes *out)

@@ -18,9 +18,10 @@ ssize_t trace_hash_batch(struct bytes *hashes, struct batch_reader *reader, stru
                          const unsigned char *batch, const struct batch_header *header);
 /* Returns the size of the filter for the hashes, which is never 0. */
 size_t trace_filter_size(const struct bytes *hashes);
-/* Appends a filter of `size` bytes to `out`. */
+/* Appends a filter to `out`. `size` is 0 or the result of trace_filter_size. */
 void trace_filter_encode(const struct bytes *hashes, size_t size, struct bytes *out);
-/* Returns false if the id with this trace_id_hash is certainly absent, as it is from an empty filter. */
+/* Returns false if the id with this trace_id_hash is certainly absent, as it is from an empty filter. A
+ * filter of an earlier version excludes nothing. */
 bool trace_filter_may_have(const unsigned char *filter, size_t size, uint64_t hash);
 
 #endif

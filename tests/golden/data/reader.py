@@ -51,11 +51,20 @@ def undo_passed_time(probe, result, expected):
     return result
 
 
+def drop_cached_records(probe, result, expected):
+    """A page ends where the next chunk of the bucket is not cached. An earlier trace now caches all chunks of 1.0.0-rc.1."""
+    if probe[1] == ["readRecords"] and probe[2]["topic"] == "remote":
+        for i, record in enumerate(result["records"]):
+            if expected.get(f"result.records.{i}") == '"(end)"':
+                return result | {"records": result["records"][:i], "next_offset": record["offset"]}
+    return result
+
+
 def content_problems(c, case):
     """Ignores values that the record lacks, because later versions add fields."""
     for probe, expected in case.content:
         result = ask(c, probe)
-        for adapt in drop_later_rows, undo_passed_skips, undo_passed_time:
+        for adapt in drop_later_rows, undo_passed_skips, undo_passed_time, drop_cached_records:
             result = adapt(probe, result, expected)
         actual = content_of(result)
         lines = [f"  - {path} = {value}\n  + {path} = {actual.get(path, '(missing)')}"
@@ -68,7 +77,7 @@ def file_problems(case, actions):
     """A node rebuilds an index that it cannot read, and then has the right content, so only its actions show the fault."""
     for path, content in case.files.items():
         kind, size = kinds.file_kind(path), len((content or b"").rstrip(b"\0"))
-        if not size or not kinds.FILES.get(kind) or path.startswith("bucket/"):
+        if not size or not kinds.FILES.get(kind) or path.startswith("bucket/") or kind in case.outdated:
             continue
         own = actions.get(path, {})
         if "read" not in own:

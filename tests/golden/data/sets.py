@@ -22,6 +22,8 @@ VOLATILE = re.compile(r"""\.(
         | ticket | ts | verified_ms | damage\.\d+\.message | nodes\.\d+\.(leaders | max_feature_level | uptime_ms | version))
 )$""", re.X)
 
+OUTDATED = {"level-1.tar.xz": ("data/groups/*/*.trace",)}  # See Case.outdated.
+
 
 def comparable(value):
     """Marks the end of each list, so that a further item is a difference. Only lists of settings may grow."""
@@ -44,6 +46,7 @@ class Case:
     time_ms: int
     starts: list
     content: list = dataclasses.field(default_factory=list)  # Pairs of a probe and its content_of.
+    outdated: tuple = ()  # The kinds of derived files that nodes rebuild, because their version has changed since.
 
     def open(self, c):
         c.run("set_clocks", ms=self.time_ms)
@@ -79,7 +82,7 @@ def load(path):
             name, file = info.name.split("/", 1)
             directories.setdefault(name, {})[file] = None if info.isdir() else tar.extractfile(info).read()
     for name, files in directories.items():
-        case = cases[name] = Case(files, *json.loads(files.pop("start.json")))
+        case = cases[name] = Case(files, *json.loads(files.pop("start.json")), outdated=OUTDATED.get(path.name, ()))
         for line in files.pop("content.txt").decode().splitlines():
             if line.startswith(" "):
                 case.content[-1][1].update([line.strip().split(" = ", 1)])

@@ -49,6 +49,45 @@ static void test_values_are_normalized(void **state)
           "223e4567-e89b-42d3-a456-426614174022");
 }
 
+#define SHORT_ID "a3ce929d0e0e4736"
+#define SPAN_ID  "00f067aa0ba902b7"
+#define PADDING  "0000000000000000"
+
+static void test_b3_headers_give_their_trace_id(void **state)
+{
+    (void)state;
+    check("b3", W3C_ID "-" SPAN_ID, W3C_ID);
+    check("B3", "\"" W3C_ID "-" SPAN_ID "-1\"", W3C_ID);
+    check("b3", SHORT_ID "-" SPAN_ID "-d-" SPAN_ID, SHORT_ID);
+    check("b3", SHORT_ID "-" SPAN_ID "-" SPAN_ID, SHORT_ID);
+    check("X-B3-TraceId", W3C_ID, W3C_ID);
+    check("x_b3_traceid", SHORT_ID, SHORT_ID);
+    check("spanTraceId", SHORT_ID, SHORT_ID);
+    check("X-B3-SpanId", SPAN_ID, NULL);
+    check("b3", "0", NULL);
+    check("b3", "d", NULL);
+    check("b3", W3C_ID, NULL);
+    check("b3", W3C_ID "-" SPAN_ID "0", NULL);
+    check("b3", "a" SHORT_ID "-" SPAN_ID, NULL);
+}
+
+static void test_short_trace_id_equals_its_padded_form(void **state)
+{
+    (void)state;
+    check("b3", PADDING SHORT_ID "-" SPAN_ID "-0", SHORT_ID);
+    check("X-B3-TraceId", PADDING SHORT_ID, SHORT_ID);
+    check("traceparent", "00-" PADDING SHORT_ID "-" SPAN_ID "-01", SHORT_ID);
+    check("correlation-id", PADDING "order-number-017", PADDING "order-number-017");
+}
+
+static void test_other_ids_are_taken_for_b3_only_with_a_sampling_state(void **state)
+{
+    (void)state;
+    check("correlation-id", W3C_ID "-" SPAN_ID "-1", W3C_ID);
+    check("message-id", SHORT_ID "-" SPAN_ID, SHORT_ID "-" SPAN_ID);
+    check("message-id", SHORT_ID "-" SPAN_ID "-17", SHORT_ID "-" SPAN_ID "-17");
+}
+
 static void test_empty_and_long_values_are_no_ids(void **state)
 {
     char value[TRACE_ID_MAX + 2] = "";
@@ -65,6 +104,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_names_match_regardless_of_case_and_separators),
         cmocka_unit_test(test_values_are_normalized),
+        cmocka_unit_test(test_b3_headers_give_their_trace_id),
+        cmocka_unit_test(test_short_trace_id_equals_its_padded_form),
+        cmocka_unit_test(test_other_ids_are_taken_for_b3_only_with_a_sampling_state),
         cmocka_unit_test(test_empty_and_long_values_are_no_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
 #include "node/storage/log/log_trace.h"
+#include "node/storage/trace/trace_filter.h"
 #include "proto/trace_id.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -181,6 +182,20 @@ static void test_index_is_deleted_with_its_segment_or_by_recovery(void **state)
     assert_false(helper_file_exists(path));
 }
 
+/* Chunks in a bucket keep such filters, which have 64 bytes and 3 for each id, up to the maximum. */
+static void test_filter_of_first_version_excludes_nothing(void **state)
+{
+    static const unsigned char no_ids[TRACE_FILTER_BYTES_MAX];
+    (void)state;
+    for (size_t ids = 0; ids < 1000000; ids = 2 * ids + 1) {
+        size_t first_size = 64 + 3 * ids < sizeof(no_ids) ? 64 + 3 * ids : sizeof(no_ids);
+        size_t size = trace_filter_size(&(struct bytes){.size = 4 * ids});
+        assert_true(trace_filter_may_have(no_ids, first_size, 1));
+        assert_in_range(size, 1, sizeof(no_ids));
+        assert_false(trace_filter_may_have(no_ids, size, 1));
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
 int main(void)
@@ -191,6 +206,7 @@ int main(void)
         TEST(test_corrupt_index_is_rebuilt),
         TEST(test_index_is_ignored_after_records_of_same_size_replace_others),
         TEST(test_index_is_deleted_with_its_segment_or_by_recovery),
+        cmocka_unit_test(test_filter_of_first_version_excludes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
