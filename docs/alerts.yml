@@ -122,22 +122,22 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} ready messages"}
       - alert: FlotillaQueueOldMessage
-        expr: flotilla_queue_oldest_message_age_seconds > 900
+        expr: max by (vhost, queue) (flotilla_queue_oldest_message_age_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "the oldest message of queue {{ $labels.queue }} in {{ $labels.vhost }} has waited for {{ $value | humanizeDuration }}"}
       - alert: FlotillaQueueDeadLetters
-        expr: flotilla_queue_dead_messages > 0
+        expr: sum by (vhost, queue) (flotilla_queue_dead_messages) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} holds {{ $value }} dead letters"}
       - alert: FlotillaQueueStuckInFlight
-        expr: flotilla_queue_in_flight_messages > 0 and increase(flotilla_queue_acknowledged_total[5m]) == 0
+        expr: sum by (vhost, queue) (flotilla_queue_in_flight_messages) > 0 and sum by (vhost, queue) (increase(flotilla_queue_acknowledged_total[5m])) == 0
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "the consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} hold messages but acknowledge none"}
       - alert: FlotillaQueueStuckMoving
-        expr: flotilla_queue_moving_messages > 0
+        expr: sum by (vhost, queue) (flotilla_queue_moving_messages) > 0
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} cannot move {{ $value }} messages to another queue"}
@@ -147,16 +147,16 @@ groups:
         labels: {severity: info}
         annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} delayed messages"}
       - alert: FlotillaQueueBreakerTripped
-        expr: flotilla_queue_paused == 2
+        expr: max by (vhost, queue) (flotilla_queue_paused) == 2
         labels: {severity: critical}
         annotations: {summary: "the breaker has paused queue {{ $labels.queue }} in {{ $labels.vhost }}"}
       - alert: FlotillaQueueStateFull
-        expr: flotilla_queue_state_full > 0
+        expr: max by (vhost, queue) (flotilla_queue_state_full) > 0
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has too many open messages to deliver new ones"}
       - alert: FlotillaQueueMessagesLost
-        expr: increase(flotilla_queue_lost_total[5m]) > 0
+        expr: sum by (vhost, queue) (increase(flotilla_queue_lost_total[5m])) > 0
         labels: {severity: critical}
         annotations: {summary: "retention has deleted unsettled messages of queue {{ $labels.queue }} in {{ $labels.vhost }}"}
       - alert: FlotillaDataLoss

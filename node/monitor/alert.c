@@ -64,6 +64,9 @@ static const struct alert_rule rules[] = {
     {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers. If `flotilla queue describe QUEUE` shows a pause, run `flotilla queue resume "
      "QUEUE`. Delete the queue if it is abandoned."},
+    {"queue_old_message", ALERT_ON_QUEUE, WARNING, 30000, 20000, "reference/alerts.md#a-message-is-old",
+     "If `flotilla queue describe QUEUE` shows a pause, run `flotilla queue resume QUEUE`. Otherwise start "
+     "or add consumers, or restart the one that hangs, which `flotilla queue consumers QUEUE` shows."},
     {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers before retention deletes unread records, or run `flotilla group delete GROUP` "
      "if the group is abandoned."},

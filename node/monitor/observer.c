@@ -25,6 +25,7 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -40,22 +41,27 @@ enum {
 /* One dead letter or dropped message is reported for this long, so that it also reaches a writer of events
  * that starts later. */
 enum { DEAD_LETTER_WINDOW_MS = 50000 };
+enum { OLD_MESSAGE_MINUTES = 15 };
+enum { TOTAL_WAIT_SAMPLES = 30000 / HISTORY_INTERVAL_MS }; /* Outlasts an election. */
 
 enum queue_fault {
     FAULT_DEAD_LETTERS = 1 << 0,
     FAULT_LOST_MESSAGES = 1 << 1,
     FAULT_BREAKER = 1 << 2,
     FAULT_STATE_FULL = 1 << 3,
+    FAULT_OLD_MESSAGE = 1 << 4,
 };
 
-/* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
+/* A queue or a consumer group. The faults of a queue are those of the partitions that this node leads. */
 struct watched {
     char *key, *vhost, *name; /* The key is that of its backlog alert. */
     bool is_group;
     uint64_t owner; /* Only for a route: a user_tag. */
     uint64_t backlog;
-    bool is_unknown; /* True if `backlog` lacks a partition. */
-    unsigned faults; /* A set of enum queue_fault. */
+    bool is_unknown;          /* True if `backlog` lacks a partition. */
+    uint64_t spread_queue_id; /* The queue's id if it has several logs, of which this node leads some. */
+    unsigned unknown_totals;  /* Consecutive samples without the backlog of all those logs. */
+    unsigned faults;          /* A set of enum queue_fault. */
     struct backlog_trend trend;
     UT_hash_handle hh;
 };
@@ -102,6 +108,9 @@ static unsigned faults_of(const struct queue_meta *q, const struct queue_figures
         faults |= FAULT_BREAKER;
     if (f->is_state_full)
         faults |= FAULT_STATE_FULL;
+    /* The oldest message of the queue is the oldest of one partition, so the leaders need no total. */
+    if (!f->is_dead_letter_queue && f->oldest_age_ms > OLD_MESSAGE_MINUTES * UINT64_C(60000))
+        faults |= FAULT_OLD_MESSAGE;
     return faults;
 }
 
@@ -115,11 +124,37 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
     /* A transient queue ends with its node, so the cluster's total does not wait for it. */
     o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
     o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
-    if (backlog == 0 && faults == 0)
+    bool is_spread = q->inbox != NULL || queue_partition_count(view_metadata(o->service), q) > 1;
+    bool needs_total = is_spread && !f->is_dead_letter_queue;
+    if (backlog == 0 && faults == 0 && !needs_total)
         return;
     struct watched *w = watch(o, false, q->vhost, q->name);
+    w->spread_queue_id = needs_total ? q->id : 0;
     w->backlog += backlog;
     w->faults |= faults;
+}
+
+static void read_backlog(void *total, const struct series_sample *sample)
+{
+    *(double *)total = sample->values[QUEUE_SERIES_READY] + sample->values[QUEUE_SERIES_IN_FLIGHT];
+}
+
+/* Replaces the backlog of this node's partitions with that of the whole queue, which the history has for the
+ * previous interval. If the history keeps lacking it, the former serves as a lower bound. */
+static void use_total(const struct observer *o, struct watched *w)
+{
+    double total = NAN;
+    objects_read_queue(&(struct object_reader){.since_ms = SERIES_NEWEST,
+                                               .each = read_backlog,
+                                               .data = &total,
+                                               .monitor = o->monitoring->monitor},
+                       w->spread_queue_id);
+    if (isnan(total)) {
+        w->is_unknown = ++w->unknown_totals <= TOTAL_WAIT_SAMPLES;
+        return;
+    }
+    w->unknown_totals = 0;
+    w->backlog = (uint64_t)total;
 }
 
 static void count_group(void *data, const char *group, int64_t lag)
@@ -138,17 +173,19 @@ static void sample_backlogs(struct observer *o)
 {
     struct watched *w, *next;
     for (w = o->watched; w != NULL; w = w->hh.next) {
-        w->backlog = 0;
+        w->backlog = w->spread_queue_id = 0;
         w->is_unknown = false;
         w->faults = 0;
     }
     queue_runtime_each_figures(o->service->queue_runtime, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
-        if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
+        if (w->spread_queue_id != 0)
+            use_total(o, w);
+        if (w->is_unknown) /* An unknown backlog neither fires nor resolves an alert. */
             continue;
         backlog_trend_add(&w->trend, w->backlog);
-        if (w->backlog == 0 && w->faults == 0)
+        if (w->backlog == 0 && w->faults == 0 && w->spread_queue_id == 0)
             unwatch(o, w);
     }
 }
@@ -398,6 +435,9 @@ static void add_queue_faults(struct condition_list *list, const struct watched *
                       "its breaker has paused it, because too many deliveries failed");
     if (w->faults & FAULT_STATE_FULL)
         add_condition(list, "queue_state_full", w, "it has too many open messages to deliver new ones");
+    if (w->faults & FAULT_OLD_MESSAGE)
+        add_condition(list, "queue_old_message", w, "its oldest message has waited for more than %d minutes",
+                      OLD_MESSAGE_MINUTES);
     if (w->faults & FAULT_DEAD_LETTERS)
         add_condition(list, "dead_letters", w, "messages are becoming dead letters");
 }
@@ -449,7 +489,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
                           w->is_unknown ? w->trend.peak : w->backlog);
         else if (w->trend.has_grown)
             add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
-                          w->backlog);
+                          w->is_unknown ? w->trend.peak : w->backlog);
     }
     /* Every node has the same conflicts and routes, so one reports them. */
     const struct metadata *m = view_metadata(o->service);

@@ -38,7 +38,7 @@ struct observer {
     size_t objects_size;
     uint64_t latencies[HISTOGRAM_BUCKETS];
     uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */
-    struct watched *watched; /* Hash table of the queues and groups with a backlog or a fault. */
+    struct watched *watched; /* Hash table of the queues and groups that may need an alert. */
     struct disk_trend disk;
     struct metric_checks metric_checks;
     struct limit_gauge *limits;

@@ -1,6 +1,6 @@
 /* Implements the trends; see trend.h. */
-#include "node/monitor/history.h"
 #include "node/monitor/trend.h"
+#include "node/monitor/history.h"
 
 enum {
     BACKLOG_WINDOW = 20000 / HISTORY_INTERVAL_MS,
@@ -19,7 +19,8 @@ void backlog_trend_add(struct backlog_trend *t, uint64_t backlog)
     if (++t->measurements < BACKLOG_WINDOW)
         return;
     t->measurements = 0;
-    t->rises = t->minimum > t->previous_minimum ? t->rises + 1 : 0;
+    if (t->minimum != t->previous_minimum)
+        t->rises = t->minimum > t->previous_minimum ? t->rises + 1 : 0;
     t->previous_minimum = t->minimum;
     t->has_grown |= t->rises >= BACKLOG_RISES && t->minimum >= BACKLOG_ALERT_MIN;
     if (t->has_grown && t->minimum > t->peak)

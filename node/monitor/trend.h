@@ -8,9 +8,11 @@
 
 enum { BACKLOG_ALERT_MIN = 1000 };
 
-/* A backlog grows if its minimum has risen in each of four windows of 20 s, and is at least
- * BACKLOG_ALERT_MIN. The minimum ignores bursts, and the sawtooth of periodic commits. The backlog has
- * recovered at half of its peak. */
+/* A backlog grows if its minimum has risen in four windows of 20 s without a fall in between, and is at least
+ * BACKLOG_ALERT_MIN. The windows need not be adjacent, because a producer may send only once a minute. The
+ * minimum ignores bursts, and the sawtooth of periodic commits. The backlog has recovered at half of its
+ * peak.
+ */
 struct backlog_trend {
     bool has_grown;
     uint64_t peak; /* The highest minimum since it has grown. */

@@ -12,7 +12,8 @@ struct queue_obstacles;
 struct queue_figures {
     uint64_t published, acknowledged, retried; /* Since the queue's creation. */
     uint64_t ready, in_flight, delayed;
-    uint64_t unsettled; /* Those three, and the moving messages. */
+    uint64_t unsettled;     /* Those three, and the moving messages. */
+    uint64_t oldest_age_ms; /* As in struct queue_stats. */
     int64_t first_unsettled_offset;
     uint64_t dead_letter_ms; /* The env_now_ms at which new dead letters were last found, or 0. */
     uint64_t lost_ms;        /* The same for lost messages. */

@@ -168,6 +168,7 @@ static void figures_set(struct queue_figures *f, const struct queue_stats *s)
     f->ready = s->ready;
     f->in_flight = s->in_flight;
     f->delayed = s->delayed;
+    f->oldest_age_ms = s->oldest_age_ms;
     f->first_unsettled_offset = s->position.ack_floor;
 }
 

@@ -104,19 +104,19 @@ def selected_queues(expression, before, now):
     if " and " in expression:
         return set.intersection(*(selected_queues(part, before, now) for part in expression.split(" and ")))
 
-    def totals(samples, name):
-        sums = {}
-        for labels, value in samples.values(1, name):
-            key = labels["vhost"], labels["queue"]
-            sums[key] = sums.get(key, 0) + value
-        return sums
+    aggregate, term, operator, right = re.fullmatch(r'(sum|max) by \(vhost, queue\) \((.+)\) (==|<|>) (\S+)', expression).groups()
 
-    term, operator, right = re.fullmatch(r'(.+) (==|<|>) (\S+)', expression).groups()
+    def totals(samples, name):
+        partitions = {}
+        for labels, value in samples.values(1, name):
+            partitions.setdefault((labels["vhost"], labels["queue"]), []).append(value)
+        return {key: {"sum": sum, "max": max}[aggregate](values) for key, values in partitions.items()}
+
     if found := re.fullmatch(r"increase\((\w+)\[5m\]\)", term):
         old = totals(before, found[1])
         values = {key: value - old[key] for key, value in totals(now, found[1]).items() if key in old}
     else:
-        values = totals(now, re.sub(r"sum by \(vhost, queue\) \((\w+)\)", r"\1", term))
+        values = totals(now, term)
     return {key for key, value in values.items() if compare(value, operator, float(right))}
 
 

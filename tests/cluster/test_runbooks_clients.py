@@ -3,9 +3,11 @@
 
 The alerts here outlast their cause by up to two minutes, so each test checks the effect of the advice itself."""
 import contextlib
+import json
 import socket
 import subprocess
 import sys
+import time
 
 import pika
 
@@ -164,6 +166,20 @@ def test_script_leaves_a_group_behind_on_each_run():
         assert "lag_series" in r.follow(r.expect("monitoring_incomplete", "unused groups"), "flotilla cluster limits")
         for group in groups:
             r.tool("group", "delete", group)
+
+
+def test_message_is_left_in_a_paused_queue():
+    with rehearsal(*ONE) as r:
+        r.tool("topic", "create", "orders", "-p", "2")
+        r.tool("queue", "create", "jobs", "--topic", "orders")
+        r.tool("queue", "pause", "jobs")
+        r.tool("produce", "orders", "--from-json", input=json.dumps({"value": "old", "timestamp": int(time.time() - 1000) * 1000}))
+        wait_until(lambda: "queue_old_message" in {finding["code"] for finding in r.findings()}, "no alert fires", timeout_s=120)
+        advice = r.expect("queue_old_message", "start or add consumers")
+        assert "paused" in r.follow(advice, "flotilla queue describe")
+        r.follow(advice, "flotilla queue resume")
+        r.follow(advice, "flotilla queue consumers")
+        assert receive(r, "jobs", "-n", "1") == ["old"]
 
 
 def test_consumers_are_forgotten():

@@ -51,6 +51,16 @@ def faults_of_thresholds():
             yield f"{rule} must fire at the time in {metric}, like its built-in alert"
 
 
+def faults_of_queue_rules():
+    """A series is that of one partition on its current leader, so a change of leader would also restart the rule's "for"."""
+    for rule, expression in RULES.items():
+        if "flotilla_queue_" in re.sub(r"(sum|max) by \(vhost, queue\) \((increase\()?flotilla_queue_", "", expression):
+            yield f"{rule} must judge the whole queue, with sum or max by (vhost, queue)"
+    minutes = int(re.search(r"OLD_MESSAGE_MINUTES = (\d+)", read("node/monitor/observer.c"))[1])
+    if not RULES["FlotillaQueueOldMessage"].endswith(f" > {60 * minutes}"):
+        yield "FlotillaQueueOldMessage must have the threshold of its built-in alert"
+
+
 def faults_of_settings():
     """A new setting that names certificates must be watched too."""
     watched = read("node/security/key_files.c")
@@ -61,4 +71,4 @@ def faults_of_settings():
             yield f"node/security/key_files.c does not read {setting}, so its expiry would have no warning"
 
 
-sys.exit("\n".join([*faults_of_table(), *faults_of_thresholds(), *faults_of_settings()]) or 0)
+sys.exit("\n".join([*faults_of_table(), *faults_of_thresholds(), *faults_of_queue_rules(), *faults_of_settings()]) or 0)

@@ -1,8 +1,12 @@
-/* Tests the series that the leaders of queues export (node/queue/runtime_metrics.c). */
+/* Tests the series that the leaders of queues export (node/queue/runtime_metrics.c), and the alerts that
+ * follow from their figures. */
 #include "node/app/node_internal.h"
 #include "node/env/limit_usage.h"
+#include "node/monitor/monitor.h"
+#include "node/monitor/trend.h"
 #include "node/service/queues/consume/leases.h"
 #include "proto/queue/timings.h"
+#include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -364,6 +368,93 @@ static void test_histograms_obey_the_limit_and_descriptions_sum_all_partitions(v
     assert_int_equal(durations_count(describe(TIMING_HANDLING)), 60);
 }
 
+/* ---- alerts ---- */
+
+struct alert_search {
+    const char *code, *queue;
+    bool is_found;
+};
+
+static void match_alert(void *data, const struct alert *alert)
+{
+    struct alert_search *search = data;
+    search->is_found |=
+        strcmp(alert->rule->code, search->code) == 0 && strcmp(alert->name, search->queue) == 0;
+}
+
+/* Returns true if the alert fires, as `follower` sees it. */
+static bool fires(const char *code, const char *queue)
+{
+    const struct session *session = &f.at[f.follower].session;
+    struct alert_search search = {code, queue, false};
+    assert_int_equal(
+        monitor_each_alert(monitoring_of(session->service)->monitor, session, match_alert, &search), 0);
+    return search.is_found;
+}
+
+static void expect_alert_to_outlast_leader(const char *code)
+{
+    local_nodes_stop_node(&f.cluster, f.leader, true);
+    for (unsigned seconds = 0; seconds < 60; seconds++) {
+        router_fixture_run(&f, 1000);
+        assert_true(fires(code, "q"));
+    }
+}
+
+static void acknowledge(unsigned count)
+{
+    test_consume(r, &f.at[f.follower], f.queue_id, count);
+    test_receiver_expect(r, count);
+    test_settle(r, count, OUTCOME_DONE);
+}
+
+static void test_backlog_on_several_leaders_is_judged_as_a_whole(void **state)
+{
+    enum { PARTITIONS = 3, SECONDS = 100, PER_SECOND = 15 };
+    unsigned ready_by_node[LOCAL_NODES_MAX] = {0};
+    (void)state;
+    router_fixture_declare(&f, "partitions=3");
+    for (unsigned seconds = 0; seconds < SECONDS; seconds++) {
+        assert_true(seconds * PER_SECOND >= BACKLOG_ALERT_MIN || !fires("queue_backlog", "q"));
+        publish(PER_SECOND);
+        router_fixture_run(&f, 1000);
+    }
+    router_fixture_run(&f, 20000);
+    for (unsigned i = 0; i < PARTITIONS; i++) {
+        struct matches ready = series("ready_messages", "q", i);
+        ready_by_node[ready.node] += (unsigned)ready.value;
+        assert_true(ready_by_node[ready.node] < BACKLOG_ALERT_MIN);
+    }
+    assert_true(fires("queue_backlog", "q"));
+    expect_alert_to_outlast_leader("queue_backlog");
+    acknowledge(SECONDS * PER_SECOND);
+    router_fixture_run(&f, 40000);
+    assert_false(fires("queue_backlog", "q"));
+}
+
+static void test_old_message_fires_an_alert_unless_it_is_dead_or_not_due(void **state)
+{
+    enum { MINUTE_MS = 60000 };
+    (void)state;
+    router_fixture_declare(&f, "delay=2m");
+    publish(1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    router_fixture_run(&f, 2 * MINUTE_MS);
+    test_receiver_expect(r, 1);
+    test_settle(r, 1, OUTCOME_DEAD);
+    publish(2); /* One will be in flight, and one ready. */
+    router_fixture_run(&f, 17 * MINUTE_MS);
+    assert_false(fires("queue_old_message", "q"));
+    router_fixture_run(&f, MINUTE_MS);
+    assert_true(fires("queue_old_message", "q"));
+    assert_int_equal(value("dead_messages", "q.dead"), 1);
+    assert_false(fires("queue_old_message", "q.dead"));
+    expect_alert_to_outlast_leader("queue_old_message");
+    delete_queue("q");
+    router_fixture_run(&f, 30000);
+    assert_false(fires("queue_old_message", "q"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -382,6 +473,8 @@ int main(void)
         TEST(test_delay_is_no_waiting_time),
         TEST(test_delivery_of_an_earlier_leader_has_no_handling_time),
         TEST(test_histograms_obey_the_limit_and_descriptions_sum_all_partitions),
+        TEST(test_backlog_on_several_leaders_is_judged_as_a_whole),
+        TEST(test_old_message_fires_an_alert_unless_it_is_dead_or_not_due),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -114,13 +114,15 @@ static void test_lag_alert_mentions_readers_only_if_it_is_about_them(void **stat
 
 static void test_backlog_grows_only_if_its_minimum_keeps_rising(void **state)
 {
-    struct backlog_trend constant = {0}, sawtooth = {0}, small = {0}, growing = {0};
+    struct backlog_trend constant = {0}, sawtooth = {0}, small = {0}, stairs = {0}, growing = {0};
     (void)state;
     for (uint64_t i = 1; i <= 100; i++) {
         backlog_trend_add(&constant, 1000000);
         backlog_trend_add(&sawtooth, 5000 + i % 6 * 10000);
         backlog_trend_add(&small, i);
         backlog_trend_add(&growing, i * 200 + i % 2 * 5000);
+        backlog_trend_add(&stairs, (i - 1) / 12 * 1000); /* A batch arrives once a minute. */
+        assert_int_equal(stairs.has_grown, i >= 4 * 12 + 4);
         assert_false(constant.has_grown || sawtooth.has_grown || small.has_grown);
         assert_int_equal(growing.has_grown, i >= 16);
     }
