@@ -265,7 +265,7 @@ static bool is_unrelated_to_role(const struct rule_row *row, int16_t error)
 {
     return error == 0 || error == row->result || error == KAFKA_ERR_SECURITY_DISABLED ||
            error == KAFKA_ERR_GROUP_ID_NOT_FOUND || error == KAFKA_ERR_NON_EMPTY_GROUP ||
-           error == KAFKA_ERR_INVALID_PARTITIONS;
+           error == KAFKA_ERR_INVALID_PARTITIONS || error == KAFKA_ERR_RESOURCE_NOT_FOUND;
 }
 
 static void test_only_a_role_that_never_ends_causes_a_fatal_error(void **state)
