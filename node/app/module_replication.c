@@ -19,6 +19,7 @@
 #include "node/transaction/runtime.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include "proto/version.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -231,30 +232,32 @@ static int create_queue_runtime(struct module_start *s)
 {
     struct node *n = s->node;
     limit_configure(n->env, LIMIT_OPEN_RANGES, memory_budget_open_ranges(&n->config));
-    const struct queue_runtime_options options = {.env = n->env,
-                                                  .logger = n->logger,
-                                                  .metrics = &n->metrics,
-                                                  .rpc = n->rpc,
-                                                  .broker = n->broker,
-                                                  .reserve = n->reserve,
-                                                  .data_dir = n->config.data_dir,
-                                                  .node_id = n->config.node_id,
-                                                  .cache_bytes = n->config.queue_cache_bytes,
-                                                  .index_bytes = memory_budget_index_bytes(&n->config),
-                                                  .transient_bytes = n->config.queue_transient_bytes,
-                                                  .transaction_max_timeout_ms =
-                                                      n->config.transaction_max_timeout_ms,
-                                                  .admit = storage_quota_admit,
-                                                  .hold_yields = hold_yields,
-                                                  .admit_data = &n->service,
-                                                  .republish = server_republish,
-                                                  .republish_data = &n->server,
-                                                  .guard = forwarding_guard_of(&n->service),
-                                                  .exclusive_queue_lost = node_on_exclusive_queue_lost,
-                                                  .queue_unused = node_on_queue_unused,
-                                                  .declined = node_on_copy_declined,
-                                                  .notify = node_notify,
-                                                  .data = n};
+    const struct queue_runtime_options options = {
+        .env = n->env,
+        .logger = n->logger,
+        .metrics = &n->metrics,
+        .rpc = n->rpc,
+        .broker = n->broker,
+        .reserve = n->reserve,
+        .data_dir = n->config.data_dir,
+        .node_id = n->config.node_id,
+        .cache_bytes = n->config.queue_cache_bytes,
+        .index_bytes = memory_budget_index_bytes(&n->config),
+        .transient_bytes = n->config.queue_transient_bytes,
+        .history_bytes = n->config.history_bytes / max_u64(n->config.cores, 1),
+        .history_ms = min_u64(n->config.history_retention_ms, n->config.erasure_deadline_ms / 2),
+        .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
+        .admit = storage_quota_admit,
+        .hold_yields = hold_yields,
+        .admit_data = &n->service,
+        .republish = server_republish,
+        .republish_data = &n->server,
+        .guard = forwarding_guard_of(&n->service),
+        .exclusive_queue_lost = node_on_exclusive_queue_lost,
+        .queue_unused = node_on_queue_unused,
+        .declined = node_on_copy_declined,
+        .notify = node_notify,
+        .data = n};
     n->service.queue_runtime = queue_runtime_create(&options);
     return 0;
 }

@@ -17,6 +17,7 @@ static const struct file_format formats[FILE_KINDS] = {
     [FILE_SIDE_INDEX] = {"FTSD", 1, .is_derived = true},
     [FILE_SUBJECT_INDEX] = {"FTSJ", 1, .is_derived = true},
     [FILE_ID_INDEX] = {"FTID", 1, .is_derived = true},
+    [FILE_MESSAGE_HISTORY] = {"FTMH", 1, .is_derived = true},
 };
 
 struct file_format file_format_of(enum file_kind kind)

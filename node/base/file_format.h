@@ -24,6 +24,7 @@ enum file_kind {
     FILE_SIDE_INDEX,
     FILE_SUBJECT_INDEX,
     FILE_ID_INDEX,
+    FILE_MESSAGE_HISTORY,
     FILE_KINDS
 };
 

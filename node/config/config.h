@@ -193,6 +193,8 @@ struct node_config {
     uint64_t erasure_deadline_ms;
     uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
+    uint64_t history_retention_ms;
+    uint64_t history_bytes;
     uint32_t trace_index_percent; /* 0 leaves the indexing to the traces. */
     uint64_t group_initial_delay_ms;
     uint64_t group_session_timeout_ms;

@@ -330,6 +330,12 @@ static const struct setting table[] = {
      "client reads. The first scrub starts a tenth of the interval after startup. 0 disables scrubbing."},
     {"scrub-bytes-per-second", SETTING_SIZE, FIELD(scrub_bytes_per_s), 64 * KIB, 64 * GIB, "8MiB", NULL,
      "Maximum read rate of scrubbing."},
+    {"message-history-retention", SETTING_DURATION, FIELD(history_retention_ms), 1000,
+     30 * 24 * (uint64_t)HOUR, "24h", NULL,
+     "How long the deliveries, failures and ends of messages with an id are kept for traces. At most half of "
+     "erasure-deadline applies."},
+    {"message-history-size", SETTING_SIZE, FIELD(history_bytes), 0, 64 * GIB, "256MiB", NULL,
+     "Disk space for that history. The user with the most loses its oldest events first. 0 records none."},
     {"trace-index-percent", SETTING_NUMBER, FIELD(trace_index_percent), 0, 100, "5", NULL,
      "Share of one thread's time that is used to index correlation ids while the node receives records. "
      "With 0, each trace first indexes the records since the previous one."},

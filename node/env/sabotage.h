@@ -63,6 +63,8 @@
     X(USERS_SEEDED_AGAIN, "a deleted initial user is created again at a restart")                            \
     X(QUOTA_IGNORED, "a client over its quota is not delayed")                                               \
     X(LEASE_UNCOMMITTED, "a message is delivered before its lease is committed")                             \
+    X(END_MISNAMED, "every end of a message is recorded as an acknowledgement")                              \
+    X(END_UNRECORDED, "the end of a message is not recorded")                                                \
     X(PLAN_KEPT, "a queue's leader keeps its uncommitted plan for its next term")                            \
     X(TIED_ENTRY_ALONE, "a tied state entry is applied without its batch")                                   \
     X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \

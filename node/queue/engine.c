@@ -6,6 +6,7 @@
 #include "node/partition/transactions.h"
 #include "node/queue/engine_internal.h"
 #include "node/queue/engine_probe.h"
+#include "node/queue/history/event.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/rate.h"
 #include "node/queue/leader/relocation.h"
@@ -173,16 +174,29 @@ static void count_ranges(struct queue_replica *r)
     *r->runtime->ranges += r->counted_ranges;
 }
 
-static void on_queue_dropped(void *data, uint64_t queue_id)
+struct entry_walk {
+    struct queue_engine *engine;
+    uint64_t events;
+};
+
+static void on_operation(void *data, const struct operation *op)
 {
-    mover_queue_dropped(mover_of(data), queue_id);
+    struct entry_walk *walk = data;
+    struct queue_engine *e = walk->engine;
+    const struct queue_engine_runtime *runtime = e->replica.runtime;
+    if (op->type == OPERATION_DROP)
+        mover_queue_dropped(mover_of(e), op->queue_id);
+    else if (runtime->record_event != NULL)
+        runtime->record_event(runtime->data,
+                              &(struct stored_event){e->replica.log->id, op->queue_id, e->applied_index,
+                                                     walk->events++, op->event.data, op->event.size});
 }
 
 static int execute_entry(struct queue_engine *e, const struct state_entry *entry)
 {
     struct queue_replica *r = &e->replica;
-    int status =
-        queue_table_apply(&r->committed, entry->table_operations, entry->table_size, on_queue_dropped, e);
+    int status = queue_table_apply(&r->committed, entry->table_operations, entry->table_size, on_operation,
+                                   &(struct entry_walk){.engine = e});
     count_ranges(r);
     if (status == 0 && entry->mover_size > 0)
         status = (r->committed.doubt.is_raised ? mover_apply_arrivals : mover_apply)(

@@ -2,6 +2,7 @@
 #include "node/queue/runtime_internal.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/clock/timestamps.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/changes.h"
@@ -11,6 +12,7 @@
 #include "node/cluster/routing/routing_lease.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
+#include "node/queue/history/event_store.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/storage/disk_reserve.h"
@@ -318,6 +320,21 @@ static struct served_time served_time(void *data)
     return runtime->cluster != NULL ? cluster_served_time(runtime->cluster) : (struct served_time){0};
 }
 
+/* A replica whose metadata lacks the queue cannot charge its owner. The leader always knows it. */
+static void record_event(void *data, const struct stored_event *event)
+{
+    struct queue_runtime *runtime = data;
+    const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), event->queue_id);
+    if (q != NULL)
+        event_store_add(runtime->events, q->charged_to, event);
+}
+
+static int64_t trusted_time_ms(void *data)
+{
+    const struct cluster *c = ((const struct queue_runtime *)data)->cluster;
+    return c != NULL && cluster_clock_trusted(c) ? cluster_time_ms(c) : 0;
+}
+
 struct queue_visit {
     void (*each)(void *data, const struct queue_meta *q, uint32_t partitions);
     void *data;
@@ -621,8 +638,12 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
                                       .delete_unused = delete_unused,
                                       .found_in_use_ns = found_in_use_ns,
                                       .is_ending = is_ending,
+                                      .record_event = options->history_bytes > 0 ? record_event : NULL,
                                       .stats_changed = runtime_metrics_note_activity,
                                       .removed = runtime_report_removed};
+    runtime->events = event_store_open(&(struct event_store_options){
+        options->env, options->metrics, options->reserve, options->data_dir, options->history_bytes,
+        (int64_t)options->history_ms, trusted_time_ms, runtime});
     runtime->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     runtime->receiver = (struct queue_link_receiver){.data = runtime, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(runtime->link, QUEUE_LINK_ENGINES, &runtime->receiver);
@@ -660,10 +681,16 @@ void queue_runtime_destroy(struct queue_runtime *runtime)
 {
     ASSERT(runtime->engines == NULL && runtime->requests == NULL);
     stream_indexes_destroy(runtime->log_owner.indexes);
+    event_store_close(runtime->events);
     queue_link_destroy(runtime->link);
     record_budget_destroy(runtime->services.records);
     metadata_destroy(runtime->no_metadata);
     free(runtime);
+}
+
+struct event_store *queue_runtime_events(struct queue_runtime *runtime)
+{
+    return runtime->events;
 }
 
 struct queue_link *queue_runtime_link(struct queue_runtime *runtime)

@@ -13,6 +13,7 @@
 struct broker;
 struct cluster;
 struct disk_reserve;
+struct event_store;
 struct metrics;
 struct queue_runtime;
 struct rpc;
@@ -29,6 +30,8 @@ struct queue_runtime_options {
     size_t cache_bytes;     /* Memory for parsed records. */
     size_t index_bytes;     /* Memory for the indexes by subject. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
+    uint64_t history_bytes; /* The limits of history/event_store.h. */
+    uint64_t history_ms;
     uint64_t transaction_max_timeout_ms;
     batch_admit_fn *admit; /* For transient queues and for moves. May be NULL. */
     void *admit_data;
@@ -57,6 +60,7 @@ void queue_runtime_stop(struct queue_runtime *runtime);
 /* All replicas must have closed. */
 void queue_runtime_destroy(struct queue_runtime *runtime);
 
+struct event_store *queue_runtime_events(struct queue_runtime *runtime);
 struct queue_link *queue_runtime_link(struct queue_runtime *runtime);
 /* Returns the leader of a queue log, as far as this node knows. */
 struct queue_log_leader queue_runtime_leader(const struct queue_runtime *runtime, uint64_t log_id);

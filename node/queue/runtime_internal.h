@@ -73,6 +73,7 @@ struct queue_runtime {
     struct queue_runtime_options options;
     struct cluster *cluster; /* NULL before queue_runtime_set_cluster and after queue_runtime_stop. */
     struct queue_link *link;
+    struct event_store *events;
     struct queue_link_receiver receiver;
     struct rpc_observer observer;
     struct partition_log_owner log_owner;

@@ -10,6 +10,7 @@ import socket
 import ssl
 import subprocess
 import sys
+from unittest.mock import ANY
 
 sys.dont_write_bytecode = True
 import amqp_client  # noqa: E402
@@ -25,6 +26,10 @@ def trace(api, id):
 
 def story(api, id):
     return [(m["event"], m["name"], *(q["state"] for q in m["queues"])) for m in trace(api, id)]
+
+
+def events(api, id):
+    return [event["type"] for event in trace(api, id)[0]["queues"][0]["events"]]
 
 
 def metric(api, name):
@@ -43,13 +48,13 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
     for failures, node in enumerate(nodes):
         receipt = receive(api, "mail")
         assert trace(node, "m1")[0]["queues"] == [
-            {"name": "mail", "vhost": "/", "state": "in_flight", "deliveries": failures + 1, "failures": failures}]
+            {"name": "mail", "vhost": "/", "state": "in_flight", "deliveries": failures + 1, "failures": failures, "events": ANY}]
         api("POST", "/queues/mail/settle", {"receipt": receipt, "outcome": "retry", "delay_ms": 0, "error": "no \x1b[2J"})
     died = ("published", "mail", "dead_lettered")
     eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "ready")])
     api.redrive("/queues/mail.dead")
     api("POST", "/queues/mail/settle", {"receipt": receive(api, "mail")})
-    eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "redriven"), ("redriven", "mail", "settled")])
+    eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "redriven"), ("redriven", "mail", "acknowledged")])
 
     text = c.tool("trace", "m1")
     assert "queue mail: dead-lettered, 3 deliveries" in text and "died in mail: delivery_limit" in text, text
@@ -73,10 +78,26 @@ def check_attached_queue_shows_redrive_and_inbox(c, nodes):
     assert "desk" in (text := c.tool("queue", "peek", "ship", "--id", "inbox:0")) and "lamp" not in text, text
     assert story(api, "a1")[0] == ("published", "sales", "in_flight")
     api("POST", "/queues/ship/settle", {"receipt": receipt})
-    eventually(lambda: story(api, "a1")[1:] == [("dead_lettered", "ship.dead", "settled")])
+    eventually(lambda: story(api, "a1")[1:] == [("dead_lettered", "ship.dead", "redriven")])
+    assert [type for type in events(api, "a1") if type != "waiting"] == ["delivered", "failed", "dead_lettered", "reopened", "delivered", "acknowledged"]
+    assert trace(api, "a1")[0]["queues"][0]["deliveries"] == 2
     receive(api, "ship")
     for command in "trace a2", "queue peek ship", "queue consumers ship":
         assert "inbox:0" in (text := c.tool(*command.split())), text
+
+
+def check_purge_changes_only_the_history_of_its_messages(c, nodes):
+    api = nodes[0]
+    api("POST", "/topics", {"name": "bills", "partitions": 1})
+    c.tool("produce", "bills", "-H", "correlation-id=early", "x")
+    api("PUT", "/queues/pay", {"settings": {"topic": "bills", "start": "latest"}})
+    api("POST", "/queues/pay/receive", {"wait_ms": 100})
+    c.tool("produce", "bills", "-H", "correlation-id=paid", "x")
+    api("POST", "/queues/pay/settle", {"receipt": receive(api, "pay")})
+    c.tool("produce", "bills", "-H", "correlation-id=unpaid", "x")
+    c.tool("queue", "purge", "pay", "--yes")
+    assert [story(api, id)[0][2] for id in ("early", "paid", "unpaid")] == ["skipped", "acknowledged", "removed"]
+    assert trace(api, "unpaid")[0]["queues"][0]["events"] == [{"type": "removed", "time_ms": ANY, "reason": "purge", "user": ANY}]
 
 
 def check_topic_shows_groups_and_attached_queues(c, nodes):
@@ -129,10 +150,42 @@ def test_three_nodes():
     with cluster(STABLE_LEADERS) as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
-                      check_attached_queue_shows_redrive_and_inbox,
+                      check_attached_queue_shows_redrive_and_inbox, check_purge_changes_only_the_history_of_its_messages,
                       check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,
                       check_dead_node_gives_partial_result):
             check(c, nodes)
+
+
+def test_history_outlasts_its_message_and_each_node():
+    with cluster() as c:
+        api = Client(c.addresses[0])
+        api("PUT", "/queues/q", {})
+        api("POST", "/queues/q/messages", {"value": "secret", "headers": {"correlation-id": "h"}})
+        api("POST", "/queues/q/settle", {"receipt": receive(api, "q"), "outcome": "retry", "delay_ms": 50, "error": "busy"})
+        api("POST", "/queues/q/settle", {"receipt": receive(api, "q")})
+        c.tool("queue", "send", "q", input=("x" * 100000 + "\n") * 200)  # A queue deletes only whole segments.
+        c.tool("queue", "purge", "q", "--yes")
+        eventually(lambda: not trace(api, "h")[0]["stored"])
+        expected = trace(api, "h")
+        assert events(api, "h") == ["delivered", "failed", "waiting", "delivered", "acknowledged"]
+        assert "failed: busy" in (text := c.tool("trace", "h")) and "secret" not in text, text
+        for dead in 1, 2, 3:
+            c.local("kill", str(dead))
+            assert Client(c.addresses[dead % 3])("GET", "/traces/h")["messages"] == expected
+            c.local("restart", str(dead))
+            trace(Client(c.addresses[dead - 1]), "h")
+        api("DELETE", "/queues/q")
+        assert trace(api, "h") == []
+
+
+def test_expired_history_is_unknown():
+    with cluster("--nodes", "1", "--node-option=--message-history-retention=1s") as c:
+        api = Client(c.addresses[0])
+        api("POST", "/topics", {"name": "t", "partitions": 1})
+        api("PUT", "/queues/q", {"settings": {"topic": "t"}})
+        c.tool("produce", "t", "-H", "correlation-id=old", "x")
+        api("POST", "/queues/q/settle", {"receipt": receive(api, "q")})
+        eventually(lambda: story(api, "old") == [("published", "t", "unknown")])
 
 
 def test_index_is_built_in_background_and_rebuilt():
@@ -204,6 +257,13 @@ def test_only_readable_messages_are_shown():
         eventually(lambda: visible() == [("queue", "eu", "a", ["eu"])])
         c.tool("acl", "grant", "ann", "--topic", "t", "--operation", "read")
         eventually(lambda: visible() == [("topic", "t", value, ["g", "eu"]) for value in "ab"])
+
+        for queue in "own", "eu":
+            c.tool("queue", "receive", queue, "--count", "1")
+        delivery = trace(ann, "id")[0]["queues"][0]["events"][0]
+        assert delivery == {"type": "delivered", "time_ms": ANY, "delivery": 1}, "another user's client is named"
+        c.tool("queue", "purge", "own", "--yes")
+        assert "own" not in json.dumps(trace(ann, "id")) and "queue own: acknowledged" in c.tool("trace", "id")
 
 
 if __name__ == "__main__":

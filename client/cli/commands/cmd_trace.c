@@ -13,8 +13,11 @@ static const char *readable(const char *word)
 {
     static const char *const words[][2] = {{"dead_lettered", "dead-lettered"},
                                            {"in_flight", "in-flight"},
-                                           {"settled", "acknowledged or removed"},
-                                           {"filtered", "filtered out"}};
+                                           {"lease_expired", "the lease expired"},
+                                           {"disconnected", "the consumer disconnected"},
+                                           {"aborted", "the transaction was aborted"},
+                                           {"filtered", "filtered out"},
+                                           {"reported", ""}};
     for (size_t i = 0; i < CLI_COUNT(words); i++)
         if (strcmp(word, words[i][0]) == 0)
             return words[i][1];
@@ -44,7 +47,47 @@ static const char *deliveries_text(char out[TEXT_SIZE], int64_t count)
     return count > 0 ? out : "";
 }
 
-static void add_queue(struct cli_table *table, const json_t *queue)
+/* Appends a member of the event with its prefix, if it is present. */
+static void append_member(char text[TEXT_SIZE], const char *prefix, const char *value)
+{
+    if (value[0] != '\0')
+        snprintf(text + strlen(text), TEXT_SIZE - strlen(text), "%s%s", prefix, value);
+}
+
+static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms)
+{
+    char text[TEXT_SIZE] = "", age[DISPLAY_TEXT_SIZE];
+    const char *type = cli_member_text(e, "type"), *reason = cli_member_text(e, "reason");
+    const char *user = cli_member_text(e, "user"), *consumer = cli_member_text(e, "consumer");
+    const int64_t time_ms = cli_member_integer(e, "time_ms");
+    const bool is_delivery = strcmp(type, "delivered") == 0;
+    if (is_delivery)
+        snprintf(text, sizeof text, "delivery %" PRId64, cli_member_integer(e, "delivery"));
+    else
+        append_member(text, "",
+                      strcmp(type, "unknown") == 0 ? "unknown: events are missing" : readable(type));
+    append_member(text, ": ", readable(reason));
+    append_member(text, " to ", consumer);
+    append_member(text,
+                  !is_delivery          ? " by "
+                  : consumer[0] != '\0' ? " of "
+                                        : " to ",
+                  strcmp(user, "ANONYMOUS") != 0 ? user : "");
+    append_member(text, " at ", cli_member_text(e, "address"));
+    append_member(text, ": ", cli_member_text(e, "error"));
+    if (cli_member(e, "until_ms") != NULL)
+        append_member(text, " for ", display_age(age, cli_member_integer(e, "until_ms") - time_ms));
+
+    /* The first time may be that of a producer's clock, which can be ahead. */
+    const uint64_t elapsed_ms = time_ms > first_ms ? (uint64_t)time_ms - (uint64_t)first_ms : 0;
+    cli_table_cell(table, "%s%s", time_ms != 0 ? "+" : "",
+                   time_ms != 0 ? display_age(age, (int64_t)elapsed_ms) : "");
+    for (unsigned i = 2; i < COLUMNS; i++)
+        cli_table_cell(table, "%s", "");
+    cli_table_cell(table, "    %s", text);
+}
+
+static void add_queue(struct cli_table *table, const json_t *queue, int64_t first_ms)
 {
     char name[TEXT_SIZE], deliveries[TEXT_SIZE], failures[TEXT_SIZE] = "", due[DISPLAY_TEXT_SIZE] = "";
     int64_t due_ms = cli_member_integer(queue, "due_ms");
@@ -55,6 +98,8 @@ static void add_queue(struct cli_table *table, const json_t *queue)
     cli_table_cell(detail_row(table), "  queue %s: %s%s%s%s%s", scoped_name(name, queue),
                    readable(cli_member_text(queue, "state")), due_ms > 0 ? " until " : "", due,
                    deliveries_text(deliveries, cli_member_integer(queue, "deliveries")), failures);
+    for (size_t i = 0; i < json_array_size(cli_member(queue, "events")); i++)
+        add_event(table, json_array_get(cli_member(queue, "events"), i), first_ms);
 }
 
 /* Only the latest death of a dead letter is an outcome. The other deaths are those of earlier copies. */
@@ -100,14 +145,17 @@ static void add_message(struct cli_table *table, const json_t *m, int64_t first_
     cli_table_cell(table, "%s", readable(cli_member_text(m, "event")));
     cli_table_cell(table, "%s %s", cli_member_text(m, "kind"), scoped_name(name, m));
     cli_table_cell(table, "%s", display_item_id(id, m));
-    add_preview(table, m);
+    if (cli_member_is_true(m, "stored"))
+        add_preview(table, m);
+    else
+        cli_table_cell(table, "%s", "(only its history was found)");
     if (cli_member(m, "transaction") != NULL)
         cli_table_cell(detail_row(table), "  transaction: %s", cli_member_text(m, "transaction"));
     add_history(table, m);
     json_array_foreach(cli_member(m, "groups"), i, item)
         cli_table_cell(detail_row(table), "  group %s: %s", cli_member_text(item, "name"),
                        cli_member_is_true(item, "passed") ? "passed" : "not passed yet");
-    json_array_foreach(cli_member(m, "queues"), i, item) add_queue(table, item);
+    json_array_foreach(cli_member(m, "queues"), i, item) add_queue(table, item, first_ms);
 }
 
 static void print_time_line(const json_t *messages)
@@ -118,7 +166,7 @@ static void print_time_line(const json_t *messages)
     size_t count = json_array_size(messages);
     if (count == 0) {
         puts("found no message with this id in a header such as correlation-id, message-id or traceparent.\n"
-             "A trace shows only what you may read, and a queue deletes its acknowledged messages.");
+             "A trace shows only what you may read, and the history of a deleted message expires.");
         return;
     }
     int64_t first_ms = cli_member_integer(json_array_get(messages, 0), "timestamp_ms");

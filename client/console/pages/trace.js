@@ -8,8 +8,10 @@ import { go, link, manualLink } from '../core/route.js';
 import { bind, component, html } from '../core/view.js';
 
 const EVENTS = { published: 'Published to', dead_lettered: 'Dead-lettered to', redriven: 'Redriven to' };
-const STATES = { in_flight: 'in flight', settled: 'acknowledged or removed' };
-const TONES = { settled: 'good', committed: 'good', dead_lettered: 'bad', aborted: 'bad', delayed: 'warn', filtered: '', skipped: '' };
+const STATES = { in_flight: 'in flight', dead_lettered: 'dead-lettered' };
+const TONES = { acknowledged: 'good', committed: 'good', dead_lettered: 'bad', failed: 'bad', removed: 'bad', aborted: 'bad', delayed: 'warn', waiting: 'warn',
+  filtered: '', skipped: '', unknown: '' };
+const REASONS = { reported: '', lease_expired: 'the lease expired', disconnected: 'the consumer disconnected', aborted: 'the transaction was aborted' };
 
 const stateBadge = state => html`<span class="badge ${TONES[state] ?? 'info'}">${STATES[state] ?? fmt.words(state)}</span>`;
 const vhostOf = ({ vhost }) => vhost && vhost !== '/' && ` in ${vhost}`;
@@ -20,21 +22,41 @@ function deathOf({ event, deaths: [latest], dead_deliveries: attempts, dead_erro
   return latest && `Failed in ${latest.queue}${after} (${fmt.words(latest.reason)})${error ? `: ${error}` : ''}`;
 }
 
-const readers = ({ groups, queues }) => groups.length + queues.length > 0 && html`
-  <div class="readers">
-    ${groups.map(({ name, passed }) => html`
-      <span>
-        Group <a href=${link('groups', name)}>${name}</a>
-        <span class="badge ${passed ? 'good' : 'warn'}">${passed ? 'passed' : 'not yet read'}</span>
-      </span>`)}
-    ${queues.map(queue => html`
+function eventDetail({ type, time_ms: time, delivery, user, consumer, address, reason = '', error, until_ms: until }) {
+  if (type === 'unknown') return 'Events have expired, or were not recorded.';
+  if (type === 'waiting') return `for ${fmt.duration(until - time)}`;
+  const name = user !== 'ANONYMOUS' && user;
+  if (type === 'delivered') return [`attempt ${delivery}`, consumer, name, address].filter(Boolean).join(' · ');
+  return [REASONS[reason] ?? fmt.words(reason), name && `by ${name}`, error].filter(Boolean).join(' · ');
+}
+
+const eventRows = (events, startMs) => events.length > 0 && html`
+  <div class="events">
+    ${events.map(event => html`
+      <span class="muted" title=${event.time_ms && fmt.time(event.time_ms)}>${event.time_ms && `+${fmt.duration(Math.max(0, event.time_ms - startMs))}`}</span>
+      <span>${stateBadge(event.type)}</span>
+      <span>${eventDetail(event)}</span>`)}
+  </div>`;
+
+const readers = ({ groups, queues }, startMs) => html`
+  ${groups.length > 0 && html`
+    <div class="readers">
+      ${groups.map(({ name, passed }) => html`
+        <span>
+          Group <a href=${link('groups', name)}>${name}</a>
+          <span class="badge ${passed ? 'good' : 'warn'}">${passed ? 'passed' : 'not yet read'}</span>
+        </span>`)}
+    </div>`}
+  ${queues.map(queue => html`
+    <div class="readers">
       <span>
         Queue <a href=${link('queues', queue.name, { vhost: queue.vhost })}>${queue.name}</a>${vhostOf(queue)}
         ${stateBadge(queue.state)}
         ${queue.deliveries > 0 && html`
           <span class="muted">delivered ${fmt.plural(queue.deliveries, 'time')}${queue.failures > 0 && `, ${fmt.plural(queue.failures, 'failure')}`}</span>`}
-      </span>`)}
-  </div>`;
+      </span>
+    </div>
+    ${eventRows(queue.events, startMs)}`)}`;
 
 const TraceStep = component(props => {
   let isOpen = false;
@@ -52,11 +74,12 @@ const TraceStep = component(props => {
           </div>
           ${death && html`<p class=${isDead ? 'note bad' : 'muted'}>${death}</p>`}
           ${message.transaction && html`<p>Transaction ${stateBadge(message.transaction)}</p>`}
-          ${readers(message)}
-          <details ontoggle=${({ target }) => { isOpen = target.open; }}>
-            <summary class="mono muted">${fmt.valueLine(message)}</summary>
-            ${isOpen && MessageDetail({ message })}
-          </details>
+          ${readers(message, startMs)}
+          ${message.stored ? html`
+            <details ontoggle=${({ target }) => { isOpen = target.open; }}>
+              <summary class="mono muted">${fmt.valueLine(message)}</summary>
+              ${isOpen && MessageDetail({ message })}
+            </details>` : html`<p class="muted">Only the history of this message was found.</p>`}
         </div>
       </li>`;
   };
@@ -66,7 +89,7 @@ const timeline = ({ messages, complete, problems }) => html`
   ${!complete && html`<p class="note warn">This trace may be incomplete. ${problems.map(fmt.sentence).join(' ')}</p>`}
   ${messages.length ? html`<ol class="timeline">${messages.map(message => TraceStep({ message, startMs: messages[0].timestamp_ms }))}</ol>`
     : emptyState(complete ? 'No message has this id' : 'No message was found so far', html`
-      A trace finds the messages that are still stored and that you may read. <a href=${manualLink('how-to/trace.md')}>Read about tracing.</a>`)}`;
+      A trace finds the messages that you may read, while they are stored or have a history. <a href=${manualLink('how-to/trace.md')}>Read about tracing.</a>`)}`;
 
 export const Trace = component(({ name }) => {
   const trace = resource(() => name && path`traces/${name}`), form = { id: name };

@@ -11,14 +11,32 @@ static const struct field group_fields[] = {
     {0},
 };
 
+static const struct field event_fields[] = {
+    STRING("type", REQUIRED,
+           "delivered, failed, released, waiting, moving, reopened, acknowledged, dead_lettered, redriven, "
+           "removed, or unknown for a gap."),
+    INTEGER("time_ms", OPTIONAL | CLUSTER_TIME, "Absent for a gap."),
+    INTEGER("delivery", OPTIONAL, "The number of a delivery."),
+    STRING("user", OPTIONAL,
+           "The consumer's user, or the one who has removed the message. Absent if hidden."),
+    STRING("consumer", OPTIONAL, "The consumer's name or client id."),
+    STRING("address", OPTIONAL, "The consumer's address."),
+    STRING("reason", OPTIONAL, "Why it has failed or become a dead letter, or the rule that has removed it."),
+    STRING("error", OPTIONAL, "The first 512 bytes of the consumer's error text."),
+    INTEGER("until_ms", OPTIONAL | CLUSTER_TIME, "The end of a wait."),
+    {0},
+};
+
 static const struct field queue_fields[] = {
     STRING("name", REQUIRED, "The queue's name."),
     STRING("vhost", REQUIRED, "The queue's virtual host."),
     STRING("state", REQUIRED,
-           "ready, in_flight, delayed, moving, dead_lettered, redriven, settled, filtered or skipped."),
+           "ready, in_flight, delayed, moving, acknowledged, dead_lettered, redriven, removed, filtered, "
+           "skipped or unknown."),
     INTEGER("deliveries", OPTIONAL, "The number of deliveries, if it is still known."),
     INTEGER("failures", OPTIONAL, "The number of failed deliveries, if it is still known."),
     INTEGER("due_ms", OPTIONAL, "The time at which a delayed message becomes ready."),
+    OBJECT("events", REQUIRED | LIST, event_fields, "What was recorded about the message, oldest first."),
     {0},
 };
 
@@ -35,6 +53,7 @@ static const struct field message_fields[] = {
     STRING("name", REQUIRED, "The name of the topic or queue."),
     STRING("vhost", OPTIONAL, "The queue's virtual host."),
     INTEGER("partition", REQUIRED, "The partition's number."),
+    BOOLEAN("stored", REQUIRED, "False if no record was found. The message then has no content."),
     RECORD_FIELDS,
     INTEGER("key_bytes", REQUIRED, "The full size of the key, which is cut after 2 KiB."),
     INTEGER("value_bytes", REQUIRED, "The full size of the value, which is cut after 2 KiB."),
@@ -97,12 +116,24 @@ static json_t *value_of_content(struct api_call *call, const Flotilla__Trace__Me
                                             .header_count = m->n_headers});
 }
 
+static json_t *value_of_event(const Flotilla__Trace__Event *e)
+{
+    return json_pack("{ss so* so* so* so* so* so* so* so*}", "type", e->type, "time_ms",
+                     integer_from(e->time_ms, 1), "delivery", integer_from(e->delivery, 1), "user",
+                     text_unless_empty(e->user), "consumer", text_unless_empty(e->consumer), "address",
+                     text_unless_empty(e->address), "reason", text_unless_empty(e->reason), "error",
+                     text_unless_empty(e->error), "until_ms", integer_from(e->until_ms, 1));
+}
+
 static json_t *value_of_queue(const Flotilla__Trace__Queue *q)
 {
-    return json_pack("{so so so so* so* so*}", "name", value_of_text(q->name), "vhost",
+    json_t *events = json_array();
+    for (size_t i = 0; i < q->n_events; i++)
+        json_array_append_new(events, value_of_event(q->events[i]));
+    return json_pack("{so so so so* so* so* so}", "name", value_of_text(q->name), "vhost",
                      value_of_text(q->vhost), "state", value_of_text(q->state), "deliveries",
                      integer_from(q->deliveries, 0), "failures", integer_from(q->failures, 0), "due_ms",
-                     integer_from(q->due_ms, 1));
+                     integer_from(q->due_ms, 1), "events", events);
 }
 
 static json_t *value_of_death(const Flotilla__Trace__Death *d)
@@ -125,6 +156,7 @@ static json_t *value_of_message(struct api_call *call, const Flotilla__Trace__Me
                                "name", value_of_text(m->name), "vhost", text_unless_empty(m->vhost),
                                "partition", (json_int_t)m->partition, "event", value_of_text(m->event),
                                "transaction", text_unless_empty(m->transaction));
+    json_object_set_new(object, "stored", json_boolean(!m->is_absent));
     json_object_update_new(object, value_of_content(call, m));
     json_object_update_new(object, json_pack("{sI sI so* so* so* so so so}", "key_bytes",
                                              (json_int_t)(m->key.len + m->omitted_key_bytes), "value_bytes",

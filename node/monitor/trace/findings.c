@@ -1,6 +1,6 @@
 /* Collects the result of a trace; see findings.h. */
-#include "node/base/assert.h"
 #include "node/monitor/trace/findings.h"
+#include "node/base/assert.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,6 +16,7 @@ void findings_init(struct findings *f)
 
 void findings_close(struct findings *f)
 {
+    bytes_close(&f->events);
     arena_close(&f->arena);
 }
 
@@ -95,6 +96,10 @@ void findings_add_problem(struct findings *f, const char *format, ...)
 
 void findings_merge(struct findings *f, const Flotilla__Trace__PeerResponse *other)
 {
+    if (f->events.size < TRACE_EVENT_BYTES_MAX)
+        bytes_append(&f->events, other->events.data, other->events.len);
+    else if (other->events.len > 0)
+        findings_add_problem(f, TOO_MANY_EVENTS);
     for (size_t i = 0; i < other->n_messages && !f->is_full; i++) {
         struct slice packed = trace_pack(&other->messages[i]->base);
         Flotilla__Trace__Message *copy =

@@ -5,6 +5,7 @@
 
 #include "node/base/buf.h"
 #include "proto/arena.h"
+#include "proto/bytes.h"
 #include "proto/schema/trace_peer.pb-c.h"
 
 enum {
@@ -12,9 +13,11 @@ enum {
     TRACE_COMMITS_MAX = 10000,
     TRACE_PROBLEMS_MAX = 20,
     TRACE_MESSAGE_BYTES_MAX = 4 * 1024 * 1024,
+    TRACE_EVENT_BYTES_MAX = 2 * 1024 * 1024,
 };
 
 #define TOO_MANY_GROUPS     "some consumer groups are omitted, because there are too many"
+#define TOO_MANY_EVENTS     "some events are omitted, because there are too many"
 #define COORDINATOR_MISSING "some consumer groups may be missing, because their coordinator is unavailable"
 
 /* It must not be moved. */
@@ -22,6 +25,7 @@ struct findings {
     Flotilla__Trace__PeerResponse found;
     bool is_full; /* True once a message was left out. */
     size_t message_bytes;
+    struct bytes events; /* Stored events (node/queue/history/event.h), in no order. */
     struct arena arena;
 };
 

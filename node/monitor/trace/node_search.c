@@ -7,6 +7,8 @@
 #include "node/monitor/trace/log_search.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/monitor/trace/tracer.h"
+#include "node/queue/history/event_store.h"
+#include "node/queue/runtime.h"
 #include "node/rpc/access_order.h"
 #include "node/service/groups/positions.h"
 #include "node/service/metadata_view.h"
@@ -15,6 +17,7 @@
 #include "node/session/pools.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -41,6 +44,9 @@ struct node_search {
     struct trace_id id;
     size_t next_log;
     struct lane lanes[LANES];
+    struct event_search *events; /* NULL unless it is running. */
+    uint64_t checked_queue_id;   /* That of the last event, and the user's right to read it. */
+    bool may_read_checked;
     struct env_timer step, deadline;
     struct findings findings;
     relay_cb cb;
@@ -56,11 +62,14 @@ static void finish(struct node_search *n)
     for (unsigned i = 0; i < LANES; i++)
         if (n->lanes[i].search != NULL)
             log_search_stop(n->lanes[i].search);
+    if (n->events != NULL)
+        event_search_stop(n->events);
     env_timer_stop(s->env, &n->step);
     env_timer_stop(s->env, &n->deadline);
     list_remove(&n->node);
     n->tracer->search_count--;
     fair_hold_close(&n->share);
+    n->findings.found.events = (ProtobufCBinaryData){n->findings.events.size, n->findings.events.data};
     struct slice response = trace_pack(&n->findings.found.base);
     findings_close(&n->findings);
     n->cb(n->data, 0, response);
@@ -137,6 +146,48 @@ static void start_lanes(struct node_search *n)
     }
 }
 
+/* ---- events ---- */
+
+static bool on_event(void *data, const struct stored_event *event)
+{
+    struct node_search *n = data;
+    struct traced_log log;
+    if (event->queue_id != n->checked_queue_id)
+        n->may_read_checked = !rpc_access_is_behind(n->session.service->rpc) &&
+                              traced_log_find(&log, &n->session, event->log_id) &&
+                              traced_log_queue(&log, event->queue_id) != NULL;
+    n->checked_queue_id = event->queue_id;
+    if (!n->may_read_checked)
+        return true;
+    if (n->findings.events.size >= TRACE_EVENT_BYTES_MAX / 4) {
+        findings_add_problem(&n->findings, TOO_MANY_EVENTS);
+        return false;
+    }
+    stored_event_encode(event, &n->findings.events);
+    return true;
+}
+
+static void on_events_searched(void *data)
+{
+    struct node_search *n = data;
+    n->events = NULL;
+    env_timer_start(n->session.service->env, &n->step, 0, on_step);
+}
+
+static void search_events(struct node_search *n)
+{
+    const Flotilla__Trace__PeerRequest *m = n->request;
+    const size_t count = min_u64(min_u64(m->n_key_logs, m->n_key_offsets), TRACE_MESSAGES_MAX);
+    struct event_key keys[TRACE_MESSAGES_MAX];
+    if (m->is_second_step && count == 0)
+        return;
+    for (size_t i = 0; i < count; i++)
+        keys[i] = (struct event_key){m->key_logs[i], m->key_offsets[i]};
+    n->events = event_search_start(
+        queue_runtime_events(n->session.service->queue_runtime),
+        &(struct event_query){keys, count, message_event_hash(&n->id), on_event, on_events_searched, n});
+}
+
 /* ---- consumer groups. A share group appears as its queue. ---- */
 
 struct group_walk {
@@ -201,7 +252,7 @@ static void add_reader(void *data, const char *group, const struct group_positio
 static void on_step(struct env_timer *timer)
 {
     struct node_search *n = container_of(timer, struct node_search, step);
-    if (n->request->n_partitions == 0)
+    if (!n->request->is_second_step)
         start_lanes(n);
     else if (n->next_log < n->request->n_log_ids)
         add_commits(n, n->request->log_ids[n->next_log++]);
@@ -210,7 +261,7 @@ static void on_step(struct env_timer *timer)
     for (unsigned i = 0; i < LANES; i++)
         busy += n->lanes[i].search != NULL;
     bool has_more = n->next_log < n->request->n_log_ids;
-    if (n->findings.is_full || (!has_more && busy == 0))
+    if (n->findings.is_full || (!has_more && busy == 0 && n->events == NULL))
         finish(n);
     else if (has_more && busy < LANES)
         env_timer_start(n->session.service->env, timer, 0, on_step);
@@ -245,6 +296,7 @@ int node_search_start(struct tracer *tracer, const struct session *session, stru
     findings_init(&n->findings);
     if (m->n_partitions > 0)
         stream_readers_each_position(s, add_reader, n);
+    search_events(n);
     list_push(&tracer->searches, &n->node);
     tracer->search_count++;
     env_timer_start(s->env, &n->step, 0, on_step);

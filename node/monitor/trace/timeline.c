@@ -44,68 +44,39 @@ static int compare_messages(const void *left, const void *right)
     return order != 0 ? order : COMPARE(a->offset, b->offset);
 }
 
-static bool was_relocated_to(const Flotilla__Trace__Message *m, const Flotilla__Trace__Message *copy)
+static bool has_unknown_end(const Flotilla__Trace__Message *m)
 {
-    return copy->is_relocated && m->digest == copy->digest && m->timestamp_ms == copy->timestamp_ms &&
-           compare_logs(m, copy) == 0 && m->n_queues == 1 && equals(m->queues[0]->state, TRACE_SETTLED);
+    return m->n_queues == 1 && equals(m->queues[0]->state, TRACE_UNKNOWN);
 }
 
-static void replace_relocated(Flotilla__Trace__PeerResponse *found)
+static bool was_relocated_to(const Flotilla__Trace__Message *m, const Flotilla__Trace__Message *copy)
+{
+    return copy->is_relocated && (m->is_absent || m->digest == copy->digest) &&
+           m->timestamp_ms == copy->timestamp_ms && compare_logs(m, copy) == 0 &&
+           (has_unknown_end(m) || (has_unknown_end(copy) && copy->queues[0]->n_events == 0));
+}
+
+/* Keeps the one with the state. After the end, that is the original if the message has kept its offset. */
+static void merge_relocated(Flotilla__Trace__PeerResponse *found)
 {
     size_t kept = 0;
     for (size_t i = 0; i < found->n_messages; i++) {
         size_t at = 0;
         while (at < kept && !was_relocated_to(found->messages[at], found->messages[i]))
             at++;
-        found->messages[at] = found->messages[i];
+        if (at == kept || has_unknown_end(found->messages[at]))
+            found->messages[at] = found->messages[i];
         kept += at == kept;
     }
     found->n_messages = kept;
 }
 
-/* Returns the queue in which `origin` was settled to become `moved`, or NULL. The clocks of two leaders can
- * differ, so the timestamps are not compared. */
-static Flotilla__Trace__Queue *find_departure(const Flotilla__Trace__Message *origin,
-                                              const Flotilla__Trace__Message *moved)
-{
-    bool is_death = equals(moved->event, TRACE_DEAD_LETTERED);
-    const char *dead_queue = moved->deaths[0]->queue;
-    if (origin->digest != moved->digest || death_count(origin) + is_death != death_count(moved))
-        return NULL;
-    if (!is_death && (!equals(origin->event, TRACE_DEAD_LETTERED) || origin->n_deaths == 0 ||
-                      !equals(origin->deaths[0]->queue, dead_queue)))
-        return NULL;
-    for (size_t i = 0; i < origin->n_queues; i++) {
-        Flotilla__Trace__Queue *q = origin->queues[i];
-        if (equals(q->state, TRACE_SETTLED) && (!is_death || equals(q->name, dead_queue)) &&
-            (moved->vhost[0] == '\0' || equals(q->vhost, moved->vhost)))
-            return q;
-    }
-    return NULL;
-}
-
-static void explain_origin(const Flotilla__Trace__PeerResponse *found, const Flotilla__Trace__Message *moved)
-{
-    Flotilla__Trace__Queue *q = NULL;
-    for (size_t i = 0; i < found->n_messages && q == NULL; i++)
-        q = find_departure(found->messages[i], moved);
-    if (q == NULL)
-        return;
-    q->state = moved->event;
-    if (equals(moved->event, TRACE_DEAD_LETTERED))
-        q->deliveries = moved->dead_deliveries;
-}
-
 void timeline_arrange(struct findings *f)
 {
-    Flotilla__Trace__PeerResponse *found = &f->found;
-    if (found->n_messages == 0)
+    if (f->found.n_messages == 0)
         return;
-    qsort(found->messages, found->n_messages, sizeof(*found->messages), compare_messages);
-    replace_relocated(found);
-    for (size_t i = 0; i < found->n_messages; i++)
-        if (found->messages[i]->n_deaths > 0 && !equals(found->messages[i]->event, TRACE_PUBLISHED))
-            explain_origin(found, found->messages[i]);
+    qsort(f->found.messages, f->found.n_messages, sizeof(*f->found.messages), compare_messages);
+    merge_relocated(&f->found);
 }
 
 /* ---- groups ---- */

@@ -1,11 +1,12 @@
 /* Distributes a trace among the nodes, and combines their results; see trace.h. */
+#include "node/monitor/trace/trace.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/monitor/trace/indexer.h"
+#include "node/monitor/trace/message_history.h"
 #include "node/monitor/trace/node_search.h"
 #include "node/monitor/trace/timeline.h"
-#include "node/monitor/trace/trace.h"
 #include "node/monitor/trace/traced_log.h"
 #include "node/monitor/trace/tracer.h"
 #include "node/service/metadata_view.h"
@@ -18,8 +19,8 @@
 
 enum {
     /* The shares of the timeout. A node stops before its request times out, to return what it has found. */
-    MESSAGES_PERCENT = 70,
-    GROUPS_PERCENT = 10,
+    FIRST_STEP_PERCENT = 60,
+    SECOND_STEP_PERCENT = 20,
     RESPONSE_PERCENT = 10,
 };
 
@@ -38,7 +39,7 @@ struct trace {
     struct tracer *tracer;
     struct session session;
     struct fair_hold slot;
-    Flotilla__Trace__PeerRequest request; /* It has partitions in the second step. */
+    Flotilla__Trace__PeerRequest request;
     uint32_t timeout_ms;
     uint64_t started_ns;
     struct list parts;
@@ -94,7 +95,7 @@ static void on_response(void *data, int status, struct slice response)
             status = merge_response(t, response);
         if (status != 0 && !env_sabotaged(env, SABOTAGE_TRACE_FAILURE_HIDDEN))
             findings_add_problem(&t->findings, "the %s of node %s are missing: %s",
-                                 t->request.n_partitions > 0 ? "consumer groups" : "messages",
+                                 t->request.is_second_step ? "events and consumer groups" : "messages",
                                  NODE_LABEL(part->node_id), error_text(status));
         if (list_empty(&t->parts))
             env_defer(env, &t->next, on_step_ended);
@@ -180,7 +181,7 @@ static void assign_coordinators(struct trace *t)
     }
 }
 
-/* Any node may have stream readers, and they end with it. */
+/* Any node may have events or stream readers. */
 static void assign_live_nodes(struct trace *t)
 {
     const struct service *s = t->session.service;
@@ -195,6 +196,8 @@ static void finish(struct trace *t)
 {
     struct service *s = t->session.service;
     Flotilla__Trace__Response result = FLOTILLA__TRACE__RESPONSE__INIT;
+    message_history_attach(&t->findings, &t->session);
+    timeline_arrange(&t->findings);
     timeline_add_groups(&t->findings, &t->request);
     result.messages = t->findings.found.messages;
     result.n_messages = t->findings.found.n_messages;
@@ -215,15 +218,18 @@ static void finish(struct trace *t)
 static void on_step_ended(struct env_task *task)
 {
     struct trace *t = container_of(task, struct trace, next);
-    bool is_first = t->request.n_partitions == 0;
+    Flotilla__Trace__PeerRequest *r = &t->request;
+    const bool is_first = !r->is_second_step;
     if (is_first) {
-        timeline_arrange(&t->findings);
-        timeline_list_partitions(&t->findings, &t->request);
+        message_history_add_deleted(&t->findings, &t->session, r);
+        timeline_list_partitions(&t->findings, r);
     }
-    if (is_first && t->request.n_partitions > 0 && !t->req->async.is_canceled) {
-        assign_coordinators(t);
+    r->is_second_step = true;
+    if (is_first && r->n_partitions + r->n_key_logs > 0 && !t->req->async.is_canceled) {
+        if (r->n_partitions > 0)
+            assign_coordinators(t);
         assign_live_nodes(t);
-        send_parts(t, GROUPS_PERCENT);
+        send_parts(t, SECOND_STEP_PERCENT);
     } else {
         finish(t);
     }
@@ -283,7 +289,8 @@ int trace_start(struct tracer *tracer, const struct session *session, struct tra
     list_push(&tracer->traces, &t->node);
     metadata_each_stored_topic(view_metadata(s), assign_topic, t);
     metadata_each_queue(view_metadata(s), assign_transient_queue, t);
-    send_parts(t, MESSAGES_PERCENT);
+    assign_live_nodes(t);
+    send_parts(t, FIRST_STEP_PERCENT);
     async_submitted(&req->async);
     return 0;
 }

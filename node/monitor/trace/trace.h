@@ -1,12 +1,13 @@
 /* Finds every stored message with a correlation id or trace id, in the whole cluster (docs/how-to/trace.md,
  * docs/decisions/0083-the-trace-index-only-excludes.md).
  *
- *   trace.c         asks the leader of each log for its messages, and then all nodes for groups and readers
- *   node_search.c   executes one node's share of either step
- *   log_search.c    reads the parts of one log that its index does not exclude
- *   traced_log.c    decides what the user may see of a log, and describes a message
- *   findings.c      collects messages and problems, within limits
- *   timeline.c      orders the messages, and connects dead letters to their originals
+ *   trace.c            asks each log's leader for its messages, and all nodes for events, groups and readers
+ *   node_search.c      executes one node's share of either step
+ *   log_search.c       reads the parts of one log that its index does not exclude
+ *   traced_log.c       decides what the user may see of a log, and describes a message
+ *   findings.c         collects messages and problems, within limits
+ *   message_history.c  gives each message its recorded events
+ *   timeline.c         orders the messages
  *
  * A node that fails, a missing leader or a limit does not fail a trace, but adds a problem to its result. */
 #ifndef MONITOR_TRACE_TRACE_H

@@ -54,6 +54,14 @@ void traced_log_add_problem(const struct traced_log *log, const char *reason, st
                          log->topic != NULL ? log->topic->name : log->queues[0]->name, reason);
 }
 
+const struct queue_meta *traced_log_queue(const struct traced_log *log, uint64_t queue_id)
+{
+    for (size_t i = 0; i < log->queue_count; i++)
+        if (log->queues[i]->id == queue_id)
+            return log->queues[i];
+    return NULL;
+}
+
 /* ---- content ---- */
 
 static ProtobufCBinaryData shown_bytes(struct findings *f, const void *data, size_t size)
@@ -150,10 +158,27 @@ static const char *state_name(const struct message_fate *fate)
                                          [MESSAGE_LEASED] = "in_flight",
                                          [MESSAGE_DELAYED] = "delayed",
                                          [MESSAGE_MOVING] = "moving"};
-    static const char *const kinds[] = {[MESSAGE_FATE_SETTLED] = TRACE_SETTLED,
+    static const char *const kinds[] = {[MESSAGE_FATE_SETTLED] = TRACE_UNKNOWN,
+                                        [MESSAGE_FATE_PASSED] = TRACE_UNKNOWN,
                                         [MESSAGE_FATE_FILTERED] = "filtered",
                                         [MESSAGE_FATE_SKIPPED] = "skipped"};
     return fate->kind == MESSAGE_FATE_UNSETTLED ? states[fate->state] : kinds[fate->kind];
+}
+
+void traced_log_add_queue(Flotilla__Trace__Message *m, const struct queue_meta *q,
+                          const struct message_fate *fate, struct findings *f)
+{
+    m->queues = findings_grow(f, m->queues, m->n_queues);
+    Flotilla__Trace__Queue *to = m->queues[m->n_queues++] = findings_allocate(f, sizeof(*to));
+    flotilla__trace__queue__init(to);
+    to->vhost = findings_text(f, q->vhost);
+    to->name = findings_text(f, q->name);
+    to->state = findings_text(f, state_name(fate));
+    to->deliveries = fate->kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate->deliveries : -1;
+    to->failures = fate->kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate->failures : -1;
+    to->due_ms = fate->due_ms;
+    to->id = q->id;
+    to->level = fate->level;
 }
 
 static void describe_queues(const struct traced_log *log, const struct record *record, struct findings *f,
@@ -172,17 +197,10 @@ static void describe_queues(const struct traced_log *log, const struct record *r
                 f, "the filter of queue %s is too costly for a trace; browse that queue instead", q->name);
             continue;
         }
-        if (log->topic == NULL && (fate.kind == MESSAGE_FATE_FILTERED || fate.kind == MESSAGE_FATE_SKIPPED))
+        if (log->topic == NULL && fate.kind != MESSAGE_FATE_UNSETTLED && fate.kind != MESSAGE_FATE_SETTLED)
             continue;
-        m->queues = findings_grow(f, m->queues, m->n_queues);
-        Flotilla__Trace__Queue *to = m->queues[m->n_queues++] = findings_allocate(f, sizeof(*to));
-        flotilla__trace__queue__init(to);
-        to->vhost = findings_text(f, q->vhost);
-        to->name = findings_text(f, q->name);
-        to->state = findings_text(f, state_name(&fate));
-        to->deliveries = fate.kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate.deliveries : -1;
-        to->failures = fate.kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate.failures : -1;
-        to->due_ms = fate.due_ms;
+        traced_log_add_queue(m, q, &fate, f);
+        m->event_offset -= fate.relocated_by;
     }
 }
 
@@ -192,6 +210,8 @@ void traced_log_add_record(const struct traced_log *log, const struct batch_head
     static const char *const transactions[] = {
         [NO_TRANSACTION] = "", [COMMITTED] = "committed", [PENDING] = "pending", [ABORTED] = "aborted"};
     Flotilla__Trace__Message m = FLOTILLA__TRACE__MESSAGE__INIT;
+    m.log_id = log->id;
+    m.event_offset = record->offset;
     enum transaction_view transaction = transaction_of(log, batch, is_aborted);
     if (transaction == NO_TRANSACTION || transaction == COMMITTED)
         describe_queues(log, record, f, &m);

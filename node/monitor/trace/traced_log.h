@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/monitor/trace/findings.h"
+#include "node/queue/table/fate.h"
 #include "node/service/service.h"
 
 /* It points into the metadata, so it is valid until control returns to the event loop. */
@@ -22,6 +23,11 @@ struct traced_log {
 
 /* Returns false if the log does not exist, or the user may see nothing of it. */
 bool traced_log_find(struct traced_log *log, const struct session *session, uint64_t log_id);
+/* Returns NULL unless the queue is in the log, and the user may read it. */
+const struct queue_meta *traced_log_queue(const struct traced_log *log, uint64_t queue_id);
+/* Adds the message's state in one queue. */
+void traced_log_add_queue(Flotilla__Trace__Message *m, const struct queue_meta *q,
+                          const struct message_fate *fate, struct findings *f);
 /* Adds a record of a log that this node leads, if the user may see it. */
 void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch, bool is_aborted,
                            const struct record *record, struct findings *f);

@@ -5,6 +5,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/periods.h"
 #include "node/queue/leader/ranks.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/search.h"
@@ -95,23 +96,29 @@ static bool can_evaluate_now(struct env *env, uint64_t cost)
     return cost <= NEGLIGIBLE_COST || env_clock_ns(env) - env_now_ns(env) + cost <= ITERATION_NS_MAX;
 }
 
-struct message_fate backlog_fate(const struct served_queue *q, const struct record *record)
+static struct message_fate find_fate(const struct served_queue *q, const struct record *record,
+                                     struct message_facts facts)
 {
     const struct queue_log *log = q->leader->log;
     const struct range *open = range_set_at_record(&q->state->open, record->offset);
     if (open != NULL)
-        return (struct message_fate){MESSAGE_FATE_UNSETTLED, open->state, open->deliveries, open->failures,
-                                     open->state == MESSAGE_DELAYED ? open->time_ms : 0};
+        return (struct message_fate){MESSAGE_FATE_UNSETTLED,
+                                     open->state,
+                                     open->deliveries,
+                                     open->failures,
+                                     open->state == MESSAGE_DELAYED ? open->time_ms : 0,
+                                     .relocated_by = open->relocated_by};
     const struct selector *selector = filter_selector(q->filter);
     if (selector != NULL && !can_evaluate_now(log->env, selector_cost(selector, record_sizes_of(record))))
         return (struct message_fate){.kind = MESSAGE_FATE_TOO_COSTLY};
     if (!filter_admits_subject(q->filter, record) ||
         (selector != NULL && !selector_matches(selector, record)))
         return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
-    if (!log->is_private && record->offset < q->state->floor)
-        return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
-    struct message_facts facts;
-    message_facts_of(record, &facts);
+    if (!log->is_private && record->offset < q->state->floor) {
+        const uint64_t *totals = q->state->totals;
+        const bool is_skipped = (uint64_t)record->offset < totals[TOTAL_START] && totals[TOTAL_SEEKS] == 0;
+        return (struct message_fate){.kind = is_skipped ? MESSAGE_FATE_SKIPPED : MESSAGE_FATE_PASSED};
+    }
     facts.timestamp_ms = log->ops->time_of(log, facts.timestamp_ms);
     if (!awaits_take_up(q, record->offset, &facts))
         return (struct message_fate){.kind = MESSAGE_FATE_SETTLED};
@@ -120,6 +127,15 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
         return (struct message_fate){
             .kind = MESSAGE_FATE_UNSETTLED, .state = MESSAGE_DELAYED, .due_ms = facts.due_ms};
     return (struct message_fate){.kind = MESSAGE_FATE_UNSETTLED, .state = MESSAGE_READY};
+}
+
+struct message_fate backlog_fate(const struct served_queue *q, const struct record *record)
+{
+    struct message_facts facts;
+    message_facts_of(record, &facts);
+    struct message_fate fate = find_fate(q, record, facts);
+    fate.level = served_queue_level(q, facts.priority);
+    return fate;
 }
 
 struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
@@ -135,6 +151,7 @@ struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
 
 void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts)
 {
+    recorder_note_unread(q, offset);
     PLAN(q, OPERATION_SKIP, .range = backlog_skip_range(q, offset, facts));
     limits_note_taken(q, offset, facts);
 }
@@ -602,6 +619,7 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
 
 void run_add(struct served_queue *q, struct run *run)
 {
+    recorder_note_record(q, run->range.end, &run->record);
     if (run->is_ahead) {
         backlog_skip(q, run->range.end, &run->record.facts);
     } else if (!run->is_open) {

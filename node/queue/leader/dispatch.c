@@ -8,6 +8,7 @@
 #include "node/queue/leader/marks.h"
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/rate.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/replay.h"
 #include "node/queue/leader/search.h"
 #include "node/queue/leader/stats.h"
@@ -249,6 +250,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     run_take(q, run);
     lease.end = run->range.end;
     PLAN(q, OPERATION_PUT, .range = lease);
+    recorder_note_delivery(q, &lease, terms->client);
     served_queue_count_deliveries(q, TOTAL_LEASED, range_count(&lease));
     marks_note_lease(q, &lease);
     timings_note_lease(q, &lease);
@@ -277,7 +279,8 @@ bool dispatch_check_rank(struct served_queue *q, struct line_waiter *w, struct c
 /* Leases at most `limit` messages of the run, and returns their number. */
 static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
 {
-    const struct lease_terms terms = {h->id, h->lease_ms > 0, .duration_ms = h->lease_ms};
+    const struct lease_terms terms = {h->id, h->lease_ms > 0, .duration_ms = h->lease_ms,
+                                      .client = &h->client};
     struct credit *credit = usable_credit(h);
     if (!dispatch_check_rank(q, &h->waiter, credit, run))
         return 0;

@@ -20,6 +20,7 @@ struct lease_terms {
     int64_t duration_ms;
     bool is_visibility;
     uint64_t worker; /* 0 unless a take names it. */
+    const struct queue_client *client;
 };
 
 /* Returns false, and schedules another pass, if too many messages are in transit to add one for the node. */

@@ -558,6 +558,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     fair_table_open(&h->share, q->leader->log->env, LIMIT_QUEUE_CONSUMERS, q, attach->user);
     fair_hold_set(&h->share, 1);
     h->priority = attach->priority;
+    queue_client_set(&h->client, attach->client_user, attach->client_name, attach->client_address);
     interrupt(q, h);
     offset_acks_drop(q, id);
     h->is_attached = true;

@@ -36,6 +36,7 @@ struct holder {
     bool is_evictable, ignores_delays;
     bool isolates_attempts;
     int64_t lease_ms;
+    struct queue_client client;
     struct line_waiter waiter;
     bool has_waited;
     uint64_t searching_since_ns; /* 0 unless its search has had to wait in each of its latest turns. */

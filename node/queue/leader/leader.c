@@ -13,6 +13,7 @@
 #include "node/queue/leader/offset_acks.h"
 #include "node/queue/leader/prepared.h"
 #include "node/queue/leader/reader.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -356,6 +357,7 @@ static bool on_operation(void *data, const struct operation *op)
         return false;
     timings_note_operation(q, op);
     searches_note_operation(q, op);
+    recorder_note_operation(q, op);
     return queue_reader_note_operation(q, op);
 }
 
@@ -408,6 +410,7 @@ void leader_destroy(struct leader *l)
         record_cache_destroy(l->uncommitted);
     time_search_destroy(l->start_search);
     plan_close(&l->plan);
+    bytes_close(&l->event);
     offset_set_clear(&l->removed);
     offset_set_clear(&l->purged);
     bytes_close(&l->removed_subjects);
@@ -632,6 +635,8 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
         relocation_batch_proposed(private_queue(l), header);
     if (l->queues.count == 0 || batch_is_marker(header) || batch_is_thinned(header))
         return;
+    if (private_queue(l) != NULL)
+        recorder_note_batch(private_queue(l), header, batch);
     if (!batch_is_transactional(header))
         record_cache_add(l->records, header, batch);
     if (!batch_is_transactional(header) && l->uncommitted != NULL)

@@ -30,6 +30,7 @@ struct leader {
     struct doubt doubt; /* That of the table when the term began. */
     struct queue_plan plan;
     struct outputs outputs;
+    struct bytes event; /* The buffer of recorder.c. */
     struct record_cache *records;
     struct record_cache *uncommitted; /* For the queues with `read-uncommitted`; NULL before the first one. */
     struct sorted_set queues;         /* struct served_queue, by id. */

@@ -3,6 +3,7 @@
 #include "node/queue/leader/dispatch.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/ranks.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/timings.h"
@@ -79,6 +80,7 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
 static void put_back_unsent(struct served_queue *q, struct range range)
 {
     timings_note_unsent(q, &range);
+    recorder_note_return(q, &range, MESSAGE_UNSENT);
     range.deliveries--;
     if (range.deliveries == 0) {
         if (served_queue_has(q, RULE_REDELIVERS_IN_ORDER))
@@ -231,6 +233,7 @@ const struct range *leases_of(const struct served_queue *q, const struct holder_
 
 void leases_abort(struct served_queue *q, const struct range *lease)
 {
+    recorder_note_failure(q, lease, FAILURE_ABORTED, NULL);
     const bool is_excused = attempt_may_be_uncounted(q->settings.max_attempts, lease->failures);
     give_back(q, range_in_state(lease, lease->first, lease->end, MESSAGE_READY),
               is_excused ? RETURN_RELEASE : RETURN_EXPIRY, 0, "the transaction was aborted");
@@ -269,11 +272,13 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder)
         qsort(revoked, count, sizeof *revoked, compare_revoked);
     const struct range *r;
     for (size_t i = 0; i < count && (r = leases_of(q, holder, revoked[i].offset)) != NULL; i++) {
-        if (r->prepared_by != 0)
+        if (r->prepared_by != 0) {
             disown(q, *r);
-        else
+        } else {
+            recorder_note_failure(q, r, FAILURE_DISCONNECTED, NULL);
             give_back(q, range_in_state(r, r->first, r->end, MESSAGE_READY), RETURN_LOSS, 0,
                       "the consumer disconnected");
+        }
         plan_checkpoint(&q->leader->plan);
     }
     bytes_close(&list);
@@ -356,6 +361,8 @@ void leases_expire(struct served_queue *q)
         struct range ready = range_in_state(r, r->first, r->end, MESSAGE_READY);
         struct holder_id holder = r->holder;
         ready.is_visibility = r->is_visibility;
+        if (r->state == MESSAGE_LEASED)
+            recorder_note_failure(q, r, FAILURE_LEASE_EXPIRED, NULL);
         if (r->state == MESSAGE_READY) {
             leases_end_grace(q, r->first);
         } else if (is_detached(r) && r->is_visibility && is_exhausted(q, (int64_t)r->failures + 1)) {
@@ -422,13 +429,18 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
     case OUTCOME_RETRY:
     case OUTCOME_UNRESPONSIVE:
         range.is_visibility = lease->is_visibility;
+        recorder_note_failure(
+            q, lease, s->settlement->outcome == OUTCOME_RETRY ? FAILURE_REPORTED : FAILURE_LEASE_EXPIRED,
+            s->settlement->error);
         give_back(q, range, s->settlement->outcome == OUTCOME_RETRY ? RETURN_RETRY : RETURN_EXPIRY,
                   s->settlement->delay_ms, s->settlement->error);
         break;
     case OUTCOME_RELEASE:
+        recorder_note_return(q, lease, MESSAGE_RELEASED);
         give_back(q, range, RETURN_RELEASE, s->settlement->delay_ms, NULL);
         break;
     case OUTCOME_DEAD:
+        recorder_note_failure(q, lease, FAILURE_REJECTED, s->settlement->error);
         give_up(q, range, DEATH_REJECTED, s->settlement->error);
         break;
     default:

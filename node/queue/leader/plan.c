@@ -3,7 +3,7 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
-enum { ENTRY_TARGET_BYTES = 128 * 1024 };
+enum { ENTRY_TARGET_BYTES = 128 * 1024, ENTRY_WITH_EVENTS_BYTES_MAX = 240 * 1024 };
 
 struct sealed_entry {
     struct list node;
@@ -57,6 +57,18 @@ void plan_add_mover_operations(struct queue_plan *p, const void *operations, siz
 static size_t unsealed_bytes(const struct queue_plan *p)
 {
     return p->table_operations.size + p->mover_operations.size;
+}
+
+bool plan_has_room_for_events(const struct queue_plan *p)
+{
+    return unsealed_bytes(p) < ENTRY_WITH_EVENTS_BYTES_MAX;
+}
+
+void plan_add_event(struct queue_plan *p, uint64_t queue_id, const struct bytes *event)
+{
+    if (plan_has_room_for_events(p))
+        operation_encode(&(struct operation){OPERATION_EVENT, queue_id, .event = {event->data, event->size}},
+                         &p->table_operations);
 }
 
 static void seal(struct queue_plan *p)

@@ -31,6 +31,9 @@ void plan_init(struct queue_plan *p, struct queue_log *log, const struct queue_t
 void plan_close(struct queue_plan *p);
 
 void plan_add(struct queue_plan *p, const struct operation *op);
+/* Adds an OPERATION_EVENT, which is deferrable, or drops it if the entry has no room. */
+void plan_add_event(struct queue_plan *p, uint64_t queue_id, const struct bytes *event);
+bool plan_has_room_for_events(const struct queue_plan *p);
 void plan_add_mover_operations(struct queue_plan *p, const void *operations, size_t size);
 /* Marks a point at which the state is consistent, so that a large entry can end here. At most 768 KiB may be
  * added between two such points. */

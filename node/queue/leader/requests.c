@@ -42,6 +42,7 @@ struct leader_request {
     struct read_index_req *read_index;
     int read_index_status;
     Flotilla__QueueCheck check;
+    struct queue_client client; /* Only with its user. */
     int64_t seek_offset;
     bool evicts, unsubscribes; /* Of a seek. */
     bool lists_holders;        /* Of a describe. */
@@ -133,6 +134,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                                  .log_end = leader_log_end(l),
                                  .scan = scan,
                                  .leader = l};
+    queue_client_set(&r->client, frame->requester, "", "");
     if (scan != NULL)
         confirm_leadership(r);
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK) {
@@ -423,7 +425,9 @@ static struct output *execute(struct served_queue *q, struct leader_request *r, 
 static struct output *execute_or_fail(struct served_queue *q, struct leader_request *r, bool is_unsettled)
 {
     (void)unreadable_end_wait(q);
+    q->recorder.requester = r->client.user;
     struct output *o = execute(q, r, is_unsettled);
+    q->recorder.requester = NULL;
     if (o != NULL || !unreadable_end_wait(q) || waits_for_counts(q, r))
         return o;
 

@@ -18,6 +18,7 @@
 #include "node/queue/leader/prepared.h"
 #include "node/queue/leader/rate.h"
 #include "node/queue/leader/reader.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/replay.h"
@@ -79,6 +80,8 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     plan_add(&l->plan, &(struct operation){OPERATION_CREATE, meta->id,
                                            .create = {count_levels(&meta->settings), offset}});
     plan_add(&l->plan, &(struct operation){OPERATION_COUNT, meta->id, .count = {TOTAL_IGNORED, offset}});
+    if (!l->log->is_private && offset > 0)
+        plan_add(&l->plan, &(struct operation){OPERATION_COUNT, meta->id, .count = {TOTAL_START, offset}});
     if (!l->log->is_private && l->log->partition < meta->unsubscribed_partitions)
         plan_add(&l->plan, &(struct operation){OPERATION_FLAGS, meta->id, .flags = QUEUE_UNSUBSCRIBED});
     return queue_table_find(&l->plan.ahead, meta->id);
@@ -183,6 +186,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->state = state;
     q->inherited_dead_lettered = state->totals[TOTAL_DEAD_LETTERED];
     q->filter = filter;
+    recorder_start(q);
     q->is_inbox = l->log->is_private && meta->storage == QUEUE_ATTACHED;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;

@@ -8,6 +8,7 @@
 #include "node/base/id_map.h"
 #include "node/base/state_machine.h"
 #include "node/env/pace.h"
+#include "node/queue/history/event.h"
 #include "node/queue/leader/leader.h"
 #include "node/security/fair_pool.h"
 #include "proto/queue/profile.h"
@@ -82,6 +83,15 @@ struct reader_state {
     int64_t checked_end;       /* The earlier results have waited for the removals below it. */
     uint64_t resume_sequence;  /* Not 0 while the queue catches up with a position. */
     int64_t resume_offset, resume_end;
+};
+
+/* Private to recorder.c, except `requester`. */
+struct recorder_state {
+    int64_t traced_end; /* No open message from here on has an id. */
+    /* In a private log, the records from the first offset on were identified at their append, and those from
+     * the second one on have no id. */
+    int64_t identified_from, identified_end;
+    const char *requester; /* The user whose request is being executed, or NULL. */
 };
 
 /* The life of a queue on its leader (life_cycle.h). A *pass* is one round of the leader's planning
@@ -169,6 +179,7 @@ struct served_queue {
     int64_t outdated_from;     /* Private to periods.c. */
     struct inactivity_state inactivity;
     struct reader_state reader;
+    struct recorder_state recorder;
     struct relocation relocation;
     struct relocation_waits relocation_waits;
     struct line *line;

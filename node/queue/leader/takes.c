@@ -30,6 +30,7 @@ struct take {
     struct recipient from;
     struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
     struct lease_terms terms;
+    struct queue_client client;
     struct credit credit;
     struct holder_id reader;       /* From queue_reader_of. */
     int64_t log_end;               /* When the take arrived. */
@@ -158,7 +159,9 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
                                     true,
                                     (int64_t)request->lease_ms,
                                     .is_visibility = request->is_visibility,
-                                    .worker = request->worker};
+                                    .worker = request->worker,
+                                    .client = &t->client};
+    queue_client_set(&t->client, request->client_user, request->client_name, request->client_address);
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
                                 .is_used = request->has_others,

@@ -94,6 +94,10 @@ void operation_encode(const struct operation *op, struct bytes *out)
     put_number(out, (int64_t)op->queue_id);
     if (has_range(op->type))
         encode_range(op->type, &op->range, out);
+    if (op->type == OPERATION_EVENT) {
+        put_number(out, (int64_t)op->event.size);
+        bytes_append(out, op->event.data, op->event.size);
+    }
     for (unsigned i = 0; i < argument_counts[op->type]; i++)
         put_number(out, op->arguments[i]);
 }
@@ -143,6 +147,10 @@ int operation_decode(struct reader *r, struct operation *op)
     op->queue_id = get_number(r, UINT64_MAX);
     if (has_range(op->type) && !decode_range(r, op->type, &op->range))
         return ERR_UNSUPPORTED_VERSION;
+    if (type == OPERATION_EVENT) {
+        op->event.size = (size_t)get_number(r, UINT32_MAX);
+        op->event.data = reader_bytes(r, op->event.size);
+    }
     bool names_holder = type == OPERATION_OWNER || type == OPERATION_CONSUMER || type == OPERATION_READER;
     for (unsigned i = 0; i < argument_counts[type]; i++)
         op->arguments[i] = (int64_t)get_number(r, names_holder ? UINT64_MAX : INT64_MAX);

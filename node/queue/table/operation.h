@@ -37,6 +37,7 @@ enum operation_type {
     OPERATION_EDIT = 27,   /* Adds an entry of the queue's `edits`. */
     OPERATION_PERIOD = 28, /* Begins a period, which replaces those from its offset on. */
     OPERATION_DOUBT = 29,  /* Begins or ends the doubt of the table (table.h). Its queue id is 0. */
+    OPERATION_EVENT = 30,  /* Carries an event of a message's history, and changes no table. */
     OPERATION_TYPES,
 };
 
@@ -131,6 +132,10 @@ struct operation {
         struct {
             int64_t node_id, boot, number;
         } reader;
+        struct {
+            const void *data;
+            size_t size;
+        } event;
         struct queue_marks marks;
         struct fence fence;
         struct period period;

@@ -391,7 +391,7 @@ struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner
 
 static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
 {
-    if (total >= QUEUE_TOTALS || (total > TOTAL_SEEKS && total < TOTAL_REMOVED) ||
+    if (total >= QUEUE_TOTALS || (total > TOTAL_START && total < TOTAL_REMOVED) ||
         (total >= TOTAL_REMOVED + QUEUE_RULES && total < TOTAL_REPORTED))
         return ERR_UNSUPPORTED_VERSION;
     if (count < 0)
@@ -631,6 +631,8 @@ static int salvage(struct queue_table *t, const struct operation *op)
 
 int queue_table_execute(struct queue_table *t, const struct operation *op)
 {
+    if (op->type == OPERATION_EVENT)
+        return 0;
     if (op->type != OPERATION_DOUBT)
         return t->doubt.is_raised ? salvage(t, op) : execute(t, op);
     for (size_t i = 0; !op->doubt.is_raised && i < t->queues.count; i++)
@@ -642,7 +644,7 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
 }
 
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
-                      void (*dropped)(void *data, uint64_t queue_id), void *data)
+                      void (*seen)(void *data, const struct operation *op), void *data)
 {
     struct reader r;
     reader_init(&r, operations, size);
@@ -653,8 +655,8 @@ int queue_table_apply(struct queue_table *t, const void *operations, size_t size
             status = queue_table_execute(t, &op);
         if (status != 0)
             return status;
-        if (op.type == OPERATION_DROP && dropped != NULL)
-            dropped(data, op.queue_id);
+        if ((op.type == OPERATION_DROP || op.type == OPERATION_EVENT) && seen != NULL)
+            seen(data, &op);
     }
     return 0;
 }

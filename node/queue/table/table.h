@@ -48,6 +48,7 @@ enum queue_total {
     TOTAL_REPEATED = 9,   /* Offsets that count once more, as after a seek. */
     TOTAL_ESTIMATED = 10, /* 1 once a total contains an estimate. */
     TOTAL_SEEKS = 11,
+    TOTAL_START = 12, /* The offset at which an attached queue has started. 1.0.0-rc.1 has left it at 0. */
     /* The next two leave room, so that a new total or rule moves no other. */
     TOTAL_REMOVED = 16,  /* Plus an enum queue_rule. */
     TOTAL_REPORTED = 40, /* Likewise: the part that a leader has logged. */
@@ -130,10 +131,10 @@ bool queue_table_has_deleted(const struct queue_table *t, uint64_t id);
 int queue_table_execute(struct queue_table *t, const struct operation *op);
 /* Reports that state entries were lost where the log ended at `offset`. */
 void queue_table_doubt(struct queue_table *t, int64_t offset);
-/* Executes encoded operations, and calls `dropped`, unless it is NULL, for each queue that they drop. Returns
+/* Executes encoded operations, and calls `seen`, unless it is NULL, after each drop and each event. Returns
  * 0, or one of these errors after executing those before the invalid one. */
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
-                      void (*dropped)(void *data, uint64_t queue_id), void *data);
+                      void (*seen)(void *data, const struct operation *op), void *data);
 /* Appends the operations that turn an empty table into this one. Equal tables give equal bytes. */
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out);
 /* `to` must be empty. */

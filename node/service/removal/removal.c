@@ -562,6 +562,7 @@ struct removal *removal_start(struct service *s, struct cluster_op *op, const st
     if (spec->session != NULL) {
         r->session = *spec->session;
         r->spec.session = &r->session;
+        snprintf(r->survey.user, sizeof r->survey.user, "%s", spec->session->user);
     }
     if (spec->topic != NULL)
         r->spec.topic = r->name = memory_strdup(spec->topic);

@@ -199,6 +199,7 @@ static void on_connected(struct log_client *c)
     Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = p->target->object.queue_id;
+    frame.requester = s->user;
     if (s->round == SURVEY_COUNT || s->round == SURVEY_FENCE) {
         check.fence = p->target->object.fence;
         check.stops_topic = (p->target->conditions & IF_EMPTY) != 0;

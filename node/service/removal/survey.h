@@ -40,13 +40,14 @@ struct survey_target {
     unsigned found_in_any, found_in_all; /* Bits of CheckFinding. */
 };
 
-/* A zeroed survey with the first three fields set is empty. The others are read-only. */
+/* A zeroed survey with the first four fields set is empty. The others are read-only. */
 struct removal_survey {
     struct queue_router *router;
     /* Ends a round, never from inside a call to this module. After an error, `target` has caused it.
      * ERR_CONFLICT means that the list of targets is out of date. `text` is NULL for a failed condition. */
     void (*done)(struct removal_survey *s, int status, const struct survey_target *target, const char *text);
     struct log_selection *selection; /* May be NULL. */
+    char user[USER_NAME_MAX + 1];    /* For the history of the removed messages. May be empty. */
 
     uint8_t topic_id[TOPIC_ID_SIZE];
     struct survey_target *targets;

@@ -56,7 +56,7 @@ static void check_single_consumer(const struct queue_model *q, int64_t offset, c
         replay_fail(q, offset, "is leased while another consumer holds offset %" PRId64, other->first);
 }
 
-static uint32_t level_of(const struct queue_model *q, int64_t offset)
+uint32_t fates_level(const struct queue_model *q, int64_t offset)
 {
     const struct queue_settings *s = &q->definition->settings;
     int16_t priority = replay_record(q->log, offset)->facts.priority;
@@ -106,8 +106,8 @@ static bool must_precede(struct queue_model *q, int64_t earlier, int64_t offset)
     bool waits = c->fate == FATE_BACKLOG || c->fate == MESSAGE_READY ||
                  (c->fate == MESSAGE_DELAYED && range_set_at(&s->open, earlier)->affinity_hash != 0);
     return waits && earlier < offset && replay_due_ms(q, earlier) == 0 && replay_due_ms(q, offset) == 0 &&
-           a->color == b->color && level_of(q, earlier) == level_of(q, offset) && c->move.target_id == 0 &&
-           replay_copy(q, offset)->move.target_id == 0 && !q->log->has_size_limit;
+           a->color == b->color && fates_level(q, earlier) == fates_level(q, offset) &&
+           c->move.target_id == 0 && replay_copy(q, offset)->move.target_id == 0 && !q->log->has_size_limit;
 }
 
 static void check_affinity(struct queue_model *q, int64_t offset, const struct holder_id *holder)
@@ -190,7 +190,7 @@ static bool follows_yielding_key(struct queue_model *q, int64_t offset)
     for (int64_t earlier = q->unsettled_from; earlier < offset; earlier = replay_next(q->log, earlier)) {
         const struct range *r = range_set_at(&s->open, earlier);
         if (r != NULL && r->state == MESSAGE_READY && rank_is_back(r) &&
-            r->deliveries >= DELIVERIES_TO_YIELD_PRIORITY && r->level == level_of(q, offset) &&
+            r->deliveries >= DELIVERIES_TO_YIELD_PRIORITY && r->level == fates_level(q, offset) &&
             replay_record(q->log, earlier)->facts.key_hash == key)
             return true;
     }
@@ -200,15 +200,15 @@ static bool follows_yielding_key(struct queue_model *q, int64_t offset)
 /* A message must not leave the backlog before an earlier one of a higher priority. */
 static void check_priority(struct queue_model *q, int64_t offset, const struct range *lease)
 {
-    if (lease->level != level_of(q, offset))
-        replay_fail(q, offset, "is leased at level %u instead of %u", lease->level, level_of(q, offset));
+    if (lease->level != fates_level(q, offset))
+        replay_fail(q, offset, "is leased at level %u instead of %u", lease->level, fates_level(q, offset));
     if (replay_copy(q, offset)->fate != FATE_BACKLOG || q->log->has_size_limit || q->had_affinity)
         return;
     struct worker_terms terms = terms_of(q, &lease->holder);
     for (int64_t earlier = q->unsettled_from; earlier < offset; earlier = replay_next(q->log, earlier)) {
         const struct record_model *r = replay_record(q->log, earlier);
         if (replay_copy(q, earlier)->fate == FATE_BACKLOG && replay_is_unsettled(q, earlier) &&
-            !r->is_relocated && replay_due_ms(q, earlier) == 0 && level_of(q, earlier) > lease->level &&
+            !r->is_relocated && replay_due_ms(q, earlier) == 0 && fates_level(q, earlier) > lease->level &&
             selects(terms, r) && !follows_yielding_key(q, earlier) &&
             (r->facts.key_hash == 0 ||
              queue_table_find(&q->log->table, q->definition->id)->assignments.count == 0))
@@ -228,7 +228,7 @@ static void check_turn(struct queue_model *q, int64_t offset, const struct range
         return;
     for (int64_t other = q->unsettled_from; other < replay_end(q->log); other = replay_next(q->log, other)) {
         const struct copy *c = replay_copy(q, other);
-        if (c->fate != MESSAGE_READY || c->turn == 0 || level_of(q, other) != lease->level)
+        if (c->fate != MESSAGE_READY || c->turn == 0 || fates_level(q, other) != lease->level)
             continue;
         /* A message at the back may pass a later return that stands behind a new message. */
         if (c->turn < turn && c->turn % RANK_BACK < turn % RANK_BACK)
@@ -608,7 +608,10 @@ void fates_seek(struct queue_model *q, int64_t offset)
         replay_fail(q, offset, "is the target of a seek, but is above all requested offsets");
     for (int64_t at = 0; at < replay_end(q->log); at = replay_next(q->log, at)) {
         struct copy *c = replay_copy(q, at);
-        q->settled[TOTAL_REMOVED + QUEUE_RULE_SEEK] += at < offset && replay_is_unsettled(q, at);
+        if (at < offset && replay_is_unsettled(q, at)) {
+            events_note_end(q, at, TOTAL_REMOVED + QUEUE_RULE_SEEK);
+            q->settled[TOTAL_REMOVED + QUEUE_RULE_SEEK]++;
+        }
         if (c->deliveries > c->deliveries_before_seek)
             c->deliveries_before_seek = c->deliveries;
         c->fate = FATE_BACKLOG;
@@ -681,6 +684,7 @@ void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause)
     else if (c->fate == MESSAGE_MOVING && !was_deleted_by_size(q, offset))
         messages_move_ended(q->log->verifier, replay_record(q->log, offset)->message, &c->move,
                             cause == TOTAL_DEAD_LETTERED || cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE);
+    events_note_end(q, offset, cause);
     q->settled[cause]++;
     c->reopened_version = 0;
     c->fate = FATE_SETTLED;

@@ -279,8 +279,10 @@ static void execute(struct log_model *log, const struct operation *op)
 {
     struct queue_verifier *v = log->verifier;
     struct queue_model *q = replay_queue(log, op->queue_id);
-    if (q != NULL)
+    if (q != NULL) {
         change_fates(q, op);
+        events_check(q, op);
+    }
     if (queue_table_has_deleted(&log->table, op->queue_id))
         VERIFIER_FAIL(v, "log %s, index %" PRIu64 ": the deleted queue %" PRIu64 " returns", log->name,
                       log->index, op->queue_id);
@@ -321,6 +323,7 @@ static void execute_entry(struct log_model *log, const struct state_entry *entry
 {
     struct reader r;
     struct operation op;
+    log->is_entry_large = entry->table_size > 200 * 1024;
     reader_init(&r, entry->table_operations, entry->table_size);
     while (reader_left(&r) > 0 && operation_decode(&r, &op) == 0)
         execute(log, &op);

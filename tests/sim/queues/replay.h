@@ -46,7 +46,7 @@ struct copy {
     uint32_t deliveries, failures;
     struct holder_id holder;
     int64_t time_ms, rank, relocated_by, reopened_ms; /* As in struct range. */
-    bool is_being_relocated;                    /* Its copy is committed, and the tied entry is next. */
+    bool is_being_relocated;                          /* Its copy is committed, and the tied entry is next. */
     uint64_t relocated_at; /* The index at which it was carried out of the backlog, or 0. */
     uint64_t turn;         /* Of a ready message: the queue's `returns` after its return, or 0. */
     struct move_facts move;
@@ -62,7 +62,10 @@ struct copy {
     const char *client_id;           /* Of the application that has received the current lease, or NULL. */
     uint64_t reopened_version;       /* Of the edit that replaces its record, or 0. */
     uint32_t edit_rounds;            /* How often the editors have chosen it. */
-    uint32_t edited_sizes;           /* A bit for the body size of each edit with which it has departed. */
+    uint32_t recorded_delivery;      /* The number in its latest event about a lease, or 0. */
+    bool has_recorded_end;           /* The next operation must end it, for `recorded_cause`. */
+    enum queue_total recorded_cause;
+    uint32_t edited_sizes; /* A bit for the body size of each edit with which it has departed. */
 };
 
 struct queue_model {
@@ -74,14 +77,15 @@ struct queue_model {
     uint64_t reopened;      /* The number of redriven messages that have come in without a new record. */
     int64_t unsettled_from; /* All records below it are settled or are not the queue's. */
     int64_t before_policy_ttl[POLICY_TTLS]; /* Private to policies.c. */
-    struct bytes copies;    /* An array of struct copy, indexed by replay_slot. */
-    struct bytes key_owners; /* Private to fates.c. */
-    bool had_affinity;       /* A key may keep a message, and those behind it, from any holder. */
-    bool had_selector; /* A consumer with a selector has got a lease. */
-    uint64_t bucket_term;    /* The term that the token bucket belongs to. */
+    struct bytes copies;                    /* An array of struct copy, indexed by replay_slot. */
+    struct bytes key_owners;                /* Private to fates.c. */
+    bool had_affinity;    /* A key may keep a message, and those behind it, from any holder. */
+    bool had_selector;    /* A consumer with a selector has got a lease. */
+    uint64_t bucket_term; /* The term that the token bucket belongs to. */
     uint64_t bucket_ns;
     double tokens;
-    uint64_t returns; /* The number of times that a delivered message has become ready. */
+    uint64_t recorded_ends; /* The number of copies with `has_recorded_end`. */
+    uint64_t returns;       /* The number of times that a delivered message has become ready. */
     struct pace_model {
         uint64_t term; /* The leader of this term keeps the pace at least for the offsets below `end`. */
         int64_t end;
@@ -99,7 +103,8 @@ struct log_model {
     bool has_size_limit;
     uint64_t open_limit; /* Limit on the open messages of a queue. */
 
-    uint64_t index; /* Of the last entry that was replayed. */
+    uint64_t index;      /* Of the last entry that was replayed. */
+    bool is_entry_large; /* It may have had no room for some events. */
     struct bytes tied;
     struct {
         int64_t first, last;
@@ -164,6 +169,7 @@ const struct record_model *replay_any_dead_letter(struct queue_verifier *v, cons
 
 /* ---- fates.c: the rules for a change of fate ---- */
 
+uint32_t fates_level(const struct queue_model *q, int64_t offset); /* The message's priority level. */
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range);
 void fates_edit(struct queue_model *q, const struct range *edit);
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
@@ -198,6 +204,13 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
 /* Records that the application acknowledges the message in a transaction. */
 void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
                         struct tracked_transaction *transaction);
+
+/* ---- events.c ---- */
+
+/* Must follow each operation's change of fates. */
+void events_check(struct queue_model *q, const struct operation *op);
+/* Must precede each change of a fate to FATE_SETTLED that a total counts. */
+void events_note_end(struct queue_model *q, int64_t offset, enum queue_total cause);
 
 /* ---- totals.c ---- */
 

@@ -5,6 +5,7 @@
 #include "node/base/file_format.h"
 #include "node/env/decode_pool.h"
 #include "node/queue/dedup/id_run.h"
+#include "node/queue/history/event_store.h"
 #include "node/queue/records/side_file.h"
 #include "node/queue/stream/pager_file.h"
 #include "node/storage/directory/address_book.h"
@@ -22,6 +23,7 @@
 
 #include <cmocka.h>
 
+static struct sim *sim;
 static struct env *env;
 static char directory[] = "/data", message[1024];
 static struct bytes content;
@@ -187,6 +189,45 @@ static int id_index(void)
     return id_run_read(&d, &writer.run, 0, 1, &content);
 }
 
+static int64_t no_time(void *data)
+{
+    (void)data;
+    return 0;
+}
+
+static bool on_event(void *status, const struct stored_event *event)
+{
+    (void)event;
+    *(int *)status = 0;
+    return true;
+}
+
+static void on_searched(void *status)
+{
+    (void)status;
+}
+
+static int message_history(void)
+{
+    const uint64_t pause_ns = UINT64_C(5000000000);
+    struct metrics metrics;
+    int status = ERR_CORRUPT;
+    metrics_init(&metrics);
+    struct event_store *store = event_store_open(
+        &(struct event_store_options){env, &metrics, NULL, directory, 1 << 20, 60000, no_time, NULL});
+    message_event_encode(&(struct message_event){MESSAGE_DELIVERED, .end = 1}, &content);
+    event_store_add(store, 1, &(struct stored_event){.data = content.data, .size = content.size});
+    sim_run_for(sim, pause_ns);
+    written(0);
+    event_search_start(store,
+                       &(struct event_query){&(struct event_key){0}, 1, 0, on_event, on_searched, &status});
+    sim_run_for(sim, pause_ns);
+    event_store_close(store);
+    sim_run_for(sim, pause_ns);
+    metrics_close(&metrics);
+    return status;
+}
+
 static int (*const round_trips[FILE_KINDS])(void) = {
     [FILE_IDENTITY] = identity,
     [FILE_ADDRESSES] = addresses,
@@ -202,11 +243,12 @@ static int (*const round_trips[FILE_KINDS])(void) = {
     [FILE_SIDE_INDEX] = side_index,
     [FILE_SUBJECT_INDEX] = subject_index,
     [FILE_ID_INDEX] = id_index,
+    [FILE_MESSAGE_HISTORY] = message_history,
 };
 
 static void expect_round_trip(enum file_kind kind, int expected)
 {
-    struct sim *sim = sim_create(1);
+    sim = sim_create(1);
     env = sim_host_env(sim_host_create(sim, "n1"));
     assert_int_equal(env_dir_create(env, directory), 0);
     assert_true(round_trips[kind] != NULL);

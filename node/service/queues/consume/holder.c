@@ -612,6 +612,9 @@ static void on_connected(struct log_client *c)
         attach.user = (char *)fair_hold_user(h->owner->slot);
     if (h->owner->selector != NULL)
         attach.selector = h->owner->selector;
+    attach.client_user = h->owner->client.user;
+    attach.client_name = h->owner->client.name;
+    attach.client_address = h->owner->client.address;
     attach.selector_syntax = h->owner->selector_syntax;
     attach.isolates_attempts = h->owner->isolates_attempts;
     attach.affinity = h->owner->affinity;

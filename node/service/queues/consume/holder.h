@@ -12,6 +12,7 @@
 #define SERVICE_QUEUES_CONSUME_HOLDER_H
 
 #include "node/base/state_machine.h"
+#include "node/queue/history/event.h"
 #include "node/security/fair_pool.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_router/log_client.h"
@@ -48,6 +49,7 @@ struct holder_owner {
     void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);
     /* Reports that a holder has ended because of an error. */
     void (*failed)(struct holder_owner *owner, int status, const char *text);
+    struct queue_client client;   /* For the history of its messages. */
     const struct fair_hold *slot; /* The receiver's place among the consumers, which has its user. */
 };
 

@@ -442,6 +442,9 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.attempt = poll->req->attempt;
     take.isolates_attempts = poll->req->isolates_attempts;
     take.worker = worker_gate_id(poll->gate);
+    take.client_user = poll->session.user;
+    take.client_name = poll->session.client_id;
+    take.client_address = poll->session.peer;
     take.has_others = poll->messages > 0;
     /* With several logs, a poll could keep a result through an election, and deliver it after the report. */
     if (poll->req->settles_on_delivery && p->client->logs.count == 1 && p->client->router->saving == NULL) {

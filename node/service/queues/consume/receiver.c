@@ -678,6 +678,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .changed = on_holder_changed,
                                      .lease_lost = on_lease_lost,
                                      .failed = on_holder_failed};
+    queue_client_set(&r->owner.client, session->user, session->client_id, session->peer);
     ASSERT(options->is_consumer || !options->has_credit);
     r->source = (struct message_source){&receiver_type, router->env, options->data,
                                         .has_credit = options->has_credit};
@@ -705,6 +706,7 @@ void receiver_set_name(struct receiver *r, const char *name, size_t size)
     r->name = memory_realloc(r->name, size + 1);
     memcpy(r->name, name, size);
     r->name[size] = '\0';
+    queue_client_set(&r->owner.client, r->session->user, r->name, r->session->peer);
 }
 
 struct message_source *receiver_source(struct receiver *r)

@@ -1,0 +1,135 @@
+/* Implements event.h. */
+#include "node/queue/history/event.h"
+#include "proto/util/utf8.h"
+#include <string.h>
+
+/* X(bit in the mask, field, type). A field is stored only if it is not 0 or empty. */
+#define NUMBERS(X)                                                                                           \
+    X(0, deliveries, uint32_t)                                                                               \
+    X(1, cause, uint32_t)                                                                                    \
+    X(2, other_ms, int64_t)                                                                                  \
+    X(3, level, uint8_t)                                                                                     \
+    X(4, last_level, uint8_t)
+#define TEXTS(X) X(5, ids) X(6, user) X(7, client) X(8, address) X(9, error)
+
+static void copy_text(char *to, size_t capacity, const char *from)
+{
+    from = from != NULL ? from : "";
+    size_t size = strnlen(from, capacity);
+    size = size < capacity ? size : utf8_span(from, capacity - 1);
+    memcpy(to, from, size);
+    to[size] = '\0';
+}
+
+void queue_client_set(struct queue_client *c, const char *user, const char *name, const char *address)
+{
+    copy_text(c->user, sizeof c->user, user);
+    copy_text(c->name, sizeof c->name, name);
+    copy_text(c->address, sizeof c->address, address);
+}
+
+/* The 64-bit FNV-1a hash (Fowler, Noll and Vo). It needs no secret, because any publisher can use any id. */
+uint64_t message_event_hash(const struct trace_id *id)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < id->size; i++)
+        hash = (hash ^ id->data[i]) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+bool message_event_has_id(const struct message_event *e, uint64_t hash)
+{
+    for (size_t at = 0; at + sizeof hash <= e->ids.size; at += sizeof hash)
+        if (load_be64((const unsigned char *)e->ids.data + at) == hash)
+            return true;
+    return false;
+}
+
+static void put_number(struct bytes *out, int64_t value)
+{
+    varint_store(bytes_extend(out, varint_size(value)), value);
+}
+
+static void put_sized(struct bytes *out, const void *data, size_t size)
+{
+    put_number(out, (int64_t)size);
+    bytes_append(out, data, size);
+}
+
+static struct event_text read_sized(struct reader *r)
+{
+    const size_t size = (size_t)reader_varint(r);
+    const char *data = (const char *)reader_bytes(r, size);
+    return (struct event_text){data, data != NULL ? size : 0};
+}
+
+void message_event_encode(const struct message_event *e, struct bytes *out)
+{
+    int64_t mask = 0;
+#define X(bit, field, type) mask |= (int64_t)(e->field != 0) << (bit);
+    NUMBERS(X)
+#undef X
+#define X(bit, field) mask |= (int64_t)(e->field.size != 0) << (bit);
+    TEXTS(X)
+#undef X
+    put_number(out, e->kind);
+    put_number(out, e->first);
+    put_number(out, e->end - e->first);
+    put_number(out, e->time_ms);
+    put_number(out, mask);
+#define X(bit, field, type)                                                                                  \
+    if (e->field != 0)                                                                                       \
+        put_number(out, e->field);
+    NUMBERS(X)
+#undef X
+#define X(bit, field)                                                                                        \
+    if (e->field.size != 0)                                                                                  \
+        put_sized(out, e->field.data, e->field.size);
+    TEXTS(X)
+#undef X
+}
+
+bool message_event_decode(const void *data, size_t size, struct message_event *e)
+{
+    struct reader r;
+    reader_init(&r, data, size);
+    *e = (struct message_event){.kind = (enum message_event_kind)(uint8_t)reader_varint(&r)};
+    e->first = reader_varint(&r);
+    const int64_t count = reader_varint(&r);
+    e->time_ms = reader_varint(&r);
+    const uint64_t mask = (uint64_t)reader_varint(&r);
+#define X(bit, field, type)                                                                                  \
+    if ((mask >> (bit)) & 1)                                                                                 \
+        e->field = (type)reader_varint(&r);
+    NUMBERS(X)
+#undef X
+#define X(bit, field)                                                                                        \
+    if ((mask >> (bit)) & 1)                                                                                 \
+        e->field = read_sized(&r);
+    TEXTS(X)
+#undef X
+    return !r.failed && e->first >= 0 && count > 0 && !__builtin_add_overflow(e->first, count, &e->end);
+}
+
+void stored_event_encode(const struct stored_event *s, struct bytes *out)
+{
+    put_number(out, (int64_t)s->log_id);
+    put_number(out, (int64_t)s->queue_id);
+    put_number(out, (int64_t)s->index);
+    put_number(out, (int64_t)s->ordinal);
+    put_sized(out, s->data, s->size);
+}
+
+bool stored_event_read(struct reader *r, struct stored_event *s, struct message_event *e)
+{
+    if (reader_left(r) == 0)
+        return false;
+    s->log_id = (uint64_t)reader_varint(r);
+    s->queue_id = (uint64_t)reader_varint(r);
+    s->index = (uint64_t)reader_varint(r);
+    s->ordinal = (uint64_t)reader_varint(r);
+    const struct event_text encoded = read_sized(r);
+    s->data = encoded.data;
+    s->size = encoded.size;
+    return !r->failed && message_event_decode(s->data, s->size, e);
+}
