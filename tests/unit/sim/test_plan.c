@@ -47,7 +47,7 @@ static const struct listed consumer_options[] = {
     {"is_consumer", "kafka/ and protocols/ have holders that only poll."},
     {"is_exclusive is_evictable seek_epoch spread", "protocols/pulsar_clients.c"},
     {"selector_syntax", "Not drawn: it changes only how the selector is parsed."},
-    {"held user", "These are no options."},
+    {"held user client_user client_name client_address", "These are no options."},
     {NULL},
 };
 
