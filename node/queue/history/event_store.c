@@ -511,7 +511,11 @@ void event_store_close(struct event_store *s)
     metrics_remove(&s->metrics[0]);
     metrics_remove(&s->metrics[1]);
     s->options.reserve = NULL;
-    if (s->buffered_bytes > 0)
-        flush(s);
+    if (s->buffered_bytes > 0 && !s->is_busy) { /* A new job could outlast the lock on the directory. */
+        plan_changes(s);
+        work(&s->job);
+        on_worked(&s->job);
+        return;
+    }
     destroy_if_closed(s);
 }

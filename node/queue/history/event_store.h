@@ -30,7 +30,7 @@ struct event_store_options {
 
 /* Lists the existing files, blocking. */
 struct event_store *event_store_open(const struct event_store_options *options);
-/* All searches must have ended. The store is freed after its last write. */
+/* All searches must have ended. Writes the buffered events, blocking, or drops them if a job is running. */
 void event_store_close(struct event_store *s);
 
 /* Copies the event, or drops and counts it if the disk is full or too slow. `owner` is a user_tag. */
