@@ -9,6 +9,7 @@
 #include "node/consensus/leader_learner_rate.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
+#include "node/queue/history/span_exporter.h"
 #include "node/queue/runtime.h"
 #include "node/rpc/claims.h"
 #include "node/service/forwarding.h"
@@ -228,6 +229,20 @@ static void free_transaction_runtime(struct node *n)
     transaction_runtime_destroy(n->service.transaction_runtime);
 }
 
+static int start_span_exporter(struct module_start *s)
+{
+    struct node *n = s->node;
+    return span_exporter_create(n->env, &n->config, n->logger, &n->metrics, &n->span_exporter, s->error);
+}
+
+static void stop_span_exporter(struct node *n)
+{
+    if (n->span_exporter != NULL)
+        span_exporter_close(n->span_exporter, node_stop_next, n);
+    else
+        node_stop_next(n);
+}
+
 static int create_queue_runtime(struct module_start *s)
 {
     struct node *n = s->node;
@@ -246,6 +261,7 @@ static int create_queue_runtime(struct module_start *s)
         .transient_bytes = n->config.queue_transient_bytes,
         .history_bytes = n->config.history_bytes / max_u64(n->config.cores, 1),
         .history_ms = min_u64(n->config.history_retention_ms, n->config.erasure_deadline_ms / 2),
+        .exporter = n->span_exporter,
         .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
         .admit = storage_quota_admit,
         .hold_yields = hold_yields,
@@ -260,6 +276,11 @@ static int create_queue_runtime(struct module_start *s)
         .data = n};
     n->service.queue_runtime = queue_runtime_create(&options);
     return 0;
+}
+
+static void close_queue_runtime(struct node *n)
+{
+    queue_runtime_close(n->service.queue_runtime, node_stop_next, n);
 }
 
 static void free_queue_runtime(struct node *n)
@@ -384,7 +405,8 @@ static const struct module modules[] = {
     {.start = start_consensus, .stop_async = stop_consensus, .free = free_consensus},
     {.start = create_broker, .stop = stop_broker},
     {.start = create_transaction_runtime, .free = free_transaction_runtime},
-    {.start = create_queue_runtime, .free = free_queue_runtime},
+    {.start = start_span_exporter, .stop_async = stop_span_exporter},
+    {.start = create_queue_runtime, .stop_async = close_queue_runtime, .free = free_queue_runtime},
     {.start = start_cluster, .stop_async = stop_cluster},
     {.start = add_metrics, .stop = node_metrics_remove},
 };

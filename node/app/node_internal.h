@@ -71,6 +71,7 @@ struct node {
     struct rpc_observer peer_observer;
     struct consensus *consensus;
     struct broker *broker;
+    struct span_exporter *span_exporter; /* May be NULL. */
     struct cluster *cluster;
     struct service service;
     struct monitoring monitoring;

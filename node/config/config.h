@@ -146,6 +146,7 @@ struct node_config {
     char http_hosts[1024];                  /* Host names, separated by commas. */
     char webhook_hosts[1024];               /* See webhook_hosts.h. */
     char webhook_ca_file[1024];
+    char otlp_endpoint[CONFIG_PATH_SIZE], otlp_headers_file[CONFIG_PATH_SIZE], otlp_ca_file[CONFIG_PATH_SIZE];
     char definitions_file[CONFIG_PATH_SIZE];
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
     struct listener_list listeners;

@@ -111,6 +111,24 @@ static const char *oauth_problem(const struct security_config *s)
     return NULL;
 }
 
+static const char *otlp_problem(const struct node_config *c)
+{
+    const char *url = c->otlp_endpoint;
+    const bool is_https = strncmp(url, "https://", strlen("https://")) == 0;
+    if (!is_set(url))
+        return is_set(c->otlp_headers_file) || is_set(c->otlp_ca_file)
+                   ? "the other otlp settings have no effect without otlp-endpoint"
+                   : NULL;
+    if (!is_https && strncmp(url, "http://", strlen("http://")) != 0)
+        return "otlp-endpoint must begin with http:// or https://, as in http://jaeger:4318";
+    const char *host = strstr(url, "//") + 2;
+    if (strcspn(host, ":/") == 0 || strpbrk(url, "@?# ") != NULL)
+        return "otlp-endpoint needs a host, and takes no user or query; put credentials into "
+               "otlp-headers-file";
+    return is_set(c->otlp_ca_file) && !is_https ? "otlp-ca-file has no effect unless otlp-endpoint is https"
+                                                : NULL;
+}
+
 /* Rejects entries that look valid but would match no user, such as those copied from Kafka's super.users. */
 static const char *super_users_problem(const char *list)
 {
@@ -228,7 +246,7 @@ int security_config_check(const struct node_config *config, struct error *error)
     struct listener_list listeners;
     config_listeners(config, &listeners);
     const char *problems[] = {peer_problem(s), tls_problem(s, &listeners), oauth_problem(s),
-                              access_problem(s)};
+                              otlp_problem(config), access_problem(s)};
     for (size_t i = 0; i < sizeof(problems) / sizeof(problems[0]); i++) {
         if (problems[i] != NULL) {
             return error_set(error, ERR_INVALID_CONFIG, "%s", problems[i]);

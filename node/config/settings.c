@@ -336,6 +336,14 @@ static const struct setting table[] = {
      "erasure-deadline applies."},
     {"message-history-size", SETTING_SIZE, FIELD(history_bytes), 0, 64 * GIB, "256MiB", NULL,
      "Disk space for that history. The user with the most loses its oldest events first. 0 records none."},
+    {"otlp-endpoint", SETTING_TEXT, FIELD(otlp_endpoint), 0, 0, "", "no spans are exported",
+     "URL of a collector that receives OTLP over HTTP, such as http://jaeger:4318. The node sends it the "
+     "spans of sampled messages. Set it on every node."},
+    {"otlp-headers-file", SETTING_PATH, FIELD(otlp_headers_file), 0, 0, "", "not set",
+     "File with HTTP headers for the collector, such as its key: NAME: VALUE on each line. The node reads it "
+     "when it starts."},
+    {"otlp-ca-file", SETTING_PATH, FIELD(otlp_ca_file), 0, 0, "", "the system's authorities",
+     "PEM certificates with which the collector is verified."},
     {"trace-index-percent", SETTING_NUMBER, FIELD(trace_index_percent), 0, 100, "5", NULL,
      "Share of one thread's time that is used to index correlation ids while the node receives records. "
      "With 0, each trace first indexes the records since the previous one."},

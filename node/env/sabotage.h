@@ -65,6 +65,8 @@
     X(LEASE_UNCOMMITTED, "a message is delivered before its lease is committed")                             \
     X(END_MISNAMED, "every end of a message is recorded as an acknowledgement")                              \
     X(END_UNRECORDED, "the end of a message is not recorded")                                                \
+    X(SAMPLING_IGNORED, "spans are exported for a message that is not sampled")                              \
+    X(SPANS_NOT_RETRIED, "spans are dropped at a temporary error of the collector")                          \
     X(PLAN_KEPT, "a queue's leader keeps its uncommitted plan for its next term")                            \
     X(TIED_ENTRY_ALONE, "a tied state entry is applied without its batch")                                   \
     X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \

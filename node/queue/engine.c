@@ -189,7 +189,8 @@ static void on_operation(void *data, const struct operation *op)
     else if (runtime->record_event != NULL)
         runtime->record_event(runtime->data,
                               &(struct stored_event){e->replica.log->id, op->queue_id, e->applied_index,
-                                                     walk->events++, op->event.data, op->event.size});
+                                                     walk->events++, op->event.data, op->event.size},
+                              e->leads);
 }
 
 static int execute_entry(struct queue_engine *e, const struct state_entry *entry)

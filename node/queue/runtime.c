@@ -13,6 +13,7 @@
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/history/event_store.h"
+#include "node/queue/history/span_tracker.h"
 #include "node/queue/records/record_cache.h"
 #include "node/queue/stream/stream_index.h"
 #include "node/storage/disk_reserve.h"
@@ -321,11 +322,13 @@ static struct served_time served_time(void *data)
 }
 
 /* A replica whose metadata lacks the queue cannot charge its owner. The leader always knows it. */
-static void record_event(void *data, const struct stored_event *event)
+static void record_event(void *data, const struct stored_event *event, bool leads)
 {
     struct queue_runtime *runtime = data;
     const struct queue_meta *q = metadata_queue_by_id(runtime_metadata(runtime), event->queue_id);
-    if (q != NULL)
+    if (q != NULL && runtime->spans != NULL)
+        span_tracker_apply(runtime->spans, q, event, leads);
+    if (q != NULL && message_event_kind_of(event->data, event->size) != MESSAGE_SAMPLED)
         event_store_add(runtime->events, q->charged_to, event);
 }
 
@@ -606,44 +609,46 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
     const size_t cache_bytes =
         env_threshold(options->env, THRESHOLD_SIDE_RUN, options->cache_bytes, 64 * 1024);
     (void)limit_configure(options->env, LIMIT_TRANSIT_BYTES, options->cache_bytes);
-    runtime->services =
-        (struct queue_engine_runtime){.data = runtime,
-                                      .logger = options->logger,
-                                      .records = record_budget_create(cache_bytes),
-                                      .transit = &runtime->transit,
-                                      .ranges = &runtime->ranges,
-                                      .relocation = RELOCATION_LIMITS_DEFAULT,
-                                      .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
-                                      .guard = options->guard,
-                                      .metadata = get_metadata,
-                                      .role = get_role,
-                                      .may_route = may_route,
-                                      .served_time = served_time,
-                                      .each_queue = each_queue,
-                                      .queue_was_deleted = queue_was_deleted,
-                                      .leader = get_leader,
-                                      .lacks_space = lacks_space,
-                                      .has_ended = has_ended,
-                                      .is_current = is_current,
-                                      .admit_move = admit_move,
-                                      .declined = declined,
-                                      .notify = notify,
-                                      .hold_yields = hold_yields,
-                                      .backlog_bytes = backlog_bytes,
-                                      .send = send_frame,
-                                      .create_dead_letter_queue = create_dead_letter_queue,
-                                      .create_inbox = create_inbox,
-                                      .trip_breaker = trip_breaker,
-                                      .lift_fence = runtime_lift_fence,
-                                      .delete_unused = delete_unused,
-                                      .found_in_use_ns = found_in_use_ns,
-                                      .is_ending = is_ending,
-                                      .record_event = options->history_bytes > 0 ? record_event : NULL,
-                                      .stats_changed = runtime_metrics_note_activity,
-                                      .removed = runtime_report_removed};
+    runtime->services = (struct queue_engine_runtime){
+        .data = runtime,
+        .logger = options->logger,
+        .records = record_budget_create(cache_bytes),
+        .transit = &runtime->transit,
+        .ranges = &runtime->ranges,
+        .relocation = RELOCATION_LIMITS_DEFAULT,
+        .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
+        .guard = options->guard,
+        .metadata = get_metadata,
+        .role = get_role,
+        .may_route = may_route,
+        .served_time = served_time,
+        .each_queue = each_queue,
+        .queue_was_deleted = queue_was_deleted,
+        .leader = get_leader,
+        .lacks_space = lacks_space,
+        .has_ended = has_ended,
+        .is_current = is_current,
+        .admit_move = admit_move,
+        .declined = declined,
+        .notify = notify,
+        .hold_yields = hold_yields,
+        .backlog_bytes = backlog_bytes,
+        .send = send_frame,
+        .create_dead_letter_queue = create_dead_letter_queue,
+        .create_inbox = create_inbox,
+        .trip_breaker = trip_breaker,
+        .lift_fence = runtime_lift_fence,
+        .delete_unused = delete_unused,
+        .found_in_use_ns = found_in_use_ns,
+        .is_ending = is_ending,
+        .record_event = options->history_bytes > 0 || options->exporter != NULL ? record_event : NULL,
+        .exports_spans = options->exporter != NULL,
+        .stats_changed = runtime_metrics_note_activity,
+        .removed = runtime_report_removed};
     runtime->events = event_store_open(&(struct event_store_options){
         options->env, options->metrics, options->reserve, options->data_dir, options->history_bytes,
         (int64_t)options->history_ms, trusted_time_ms, runtime});
+    runtime->spans = options->exporter != NULL ? span_tracker_create(options->exporter) : NULL;
     runtime->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     runtime->receiver = (struct queue_link_receiver){.data = runtime, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(runtime->link, QUEUE_LINK_ENGINES, &runtime->receiver);
@@ -677,11 +682,17 @@ void queue_runtime_stop(struct queue_runtime *runtime)
     runtime_metrics_stop(runtime);
 }
 
+void queue_runtime_close(struct queue_runtime *runtime, void (*closed)(void *data), void *data)
+{
+    event_store_close(runtime->events, closed, data);
+}
+
 void queue_runtime_destroy(struct queue_runtime *runtime)
 {
     ASSERT(runtime->engines == NULL && runtime->requests == NULL);
     stream_indexes_destroy(runtime->log_owner.indexes);
-    event_store_close(runtime->events);
+    if (runtime->spans != NULL)
+        span_tracker_destroy(runtime->spans);
     queue_link_destroy(runtime->link);
     record_budget_destroy(runtime->services.records);
     metadata_destroy(runtime->no_metadata);

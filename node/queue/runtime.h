@@ -17,6 +17,7 @@ struct event_store;
 struct metrics;
 struct queue_runtime;
 struct rpc;
+struct span_exporter;
 
 struct queue_runtime_options {
     struct env *env;
@@ -32,6 +33,7 @@ struct queue_runtime_options {
     size_t transient_bytes; /* Memory for the messages of transient queues. */
     uint64_t history_bytes; /* The limits of history/event_store.h. */
     uint64_t history_ms;
+    struct span_exporter *exporter; /* May be NULL. It must stay open until queue_runtime_stop. */
     uint64_t transaction_max_timeout_ms;
     batch_admit_fn *admit; /* For transient queues and for moves. May be NULL. */
     void *admit_data;
@@ -57,7 +59,9 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
 void queue_runtime_set_cluster(struct queue_runtime *runtime, struct cluster *cluster);
 /* Ends the transient queues and stops using the cluster and the RPC layer. Later frames are dropped. */
 void queue_runtime_stop(struct queue_runtime *runtime);
-/* All replicas must have closed. */
+/* Writes the last events, after queue_runtime_stop. `closed` may run before this returns. */
+void queue_runtime_close(struct queue_runtime *runtime, void (*closed)(void *data), void *data);
+/* The runtime and all replicas must have closed. */
 void queue_runtime_destroy(struct queue_runtime *runtime);
 
 struct event_store *queue_runtime_events(struct queue_runtime *runtime);

@@ -74,6 +74,7 @@ struct queue_runtime {
     struct cluster *cluster; /* NULL before queue_runtime_set_cluster and after queue_runtime_stop. */
     struct queue_link *link;
     struct event_store *events;
+    struct span_tracker *spans; /* NULL without an exporter. */
     struct queue_link_receiver receiver;
     struct rpc_observer observer;
     struct partition_log_owner log_owner;

@@ -68,6 +68,7 @@ bool key_source_init_outbound(struct key_source *source, const struct node_confi
         const char *setting, *path;
     } files[KEY_OUTBOUND_SOURCES] = {{"archive-ca-file", config->archive.ca_file},
                                      {"oauth-ca-file", config->security.oauth_ca_file},
+                                     {"otlp-ca-file", config->otlp_ca_file},
                                      {"webhook-ca-file", config->webhook_ca_file}};
     *source = (struct key_source){.is_outbound = true};
     set_file(source, TLS_PART_AUTHORITIES, files[index].setting, files[index].path);

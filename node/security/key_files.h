@@ -27,7 +27,7 @@ struct key_source {
 /* Returns false if this kind of connection does not use TLS. */
 bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind);
 
-enum { KEY_OUTBOUND_SOURCES = 3 };
+enum { KEY_OUTBOUND_SOURCES = 4 };
 /* Initializes one of the sources for requests to other servers. Returns false if it has no file. */
 bool key_source_init_outbound(struct key_source *source, const struct node_config *config, unsigned index);
 

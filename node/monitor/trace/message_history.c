@@ -6,7 +6,6 @@
 #include "node/queue/table/table.h"
 #include "node/service/queue_access.h"
 #include "node/session/authorize.h"
-#include "proto/queue/death.h"
 #include <stdlib.h>
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
@@ -154,6 +153,11 @@ static Flotilla__Trace__Event *latest_if(const struct story *s, const char *type
     return e != NULL && strcmp(e->type, type) == 0 ? e : NULL;
 }
 
+static char *reason_text(const char *name)
+{
+    return (char *)(name != NULL ? name : protobuf_c_empty_string);
+}
+
 static char *copy_of(struct story *s, struct event_text text)
 {
     return findings_copy(s->findings, text.size > 0 ? text.data : "", text.size);
@@ -183,31 +187,18 @@ static void add_delivery(struct story *s, const struct message_event *from)
 
 static void add_end(struct story *s, const struct message_event *from)
 {
-    const bool is_removed = from->cause >= TOTAL_REMOVED && from->cause < TOTAL_REMOVED + QUEUE_RULES;
-    s->end = from->cause == TOTAL_ACKNOWLEDGED                   ? "acknowledged"
-             : from->cause == TOTAL_DEAD_LETTERED                ? TRACE_DEAD_LETTERED
-             : from->cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE ? TRACE_REDRIVEN
-             : is_removed                                        ? "removed"
-                                                                 : TRACE_UNKNOWN;
+    s->end = message_end_name(from->cause);
     const bool has_moved =
         from->cause == TOTAL_DEAD_LETTERED || from->cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE;
     const Flotilla__Trace__Event *departure = has_moved ? latest_if(s, "moving") : NULL;
     s->queue->n_events -= departure != NULL;
     Flotilla__Trace__Event *e = append(s, s->end, from->time_ms);
-    if (departure != NULL)
-        e->reason = departure->reason;
-    else if (is_removed && !has_moved)
-        e->reason = (char *)queue_rules[from->cause - TOTAL_REMOVED].name;
+    e->reason = departure != NULL ? departure->reason : reason_text(message_end_rule(from->cause));
     name_client(s, from, e);
 }
 
 static void add_event(struct story *s, const struct message_event *from)
 {
-    static const char *const failures[] = {[FAILURE_REPORTED] = "reported",
-                                           [FAILURE_REJECTED] = "rejected",
-                                           [FAILURE_LEASE_EXPIRED] = "lease_expired",
-                                           [FAILURE_DISCONNECTED] = "disconnected",
-                                           [FAILURE_ABORTED] = "aborted"};
     Flotilla__Trace__Event *e;
     if (from->kind != MESSAGE_DELIVERED && from->kind != MESSAGE_UNSENT && from->deliveries > s->deliveries)
         append(s, TRACE_UNKNOWN, 0);
@@ -222,7 +213,7 @@ static void add_event(struct story *s, const struct message_event *from)
         break;
     case MESSAGE_FAILED:
         e = append(s, "failed", from->time_ms);
-        e->reason = (char *)(from->cause <= FAILURE_ABORTED ? failures[from->cause] : TRACE_UNKNOWN);
+        e->reason = reason_text(message_failure_name(from->cause));
         e->error = copy_of(s, from->error);
         break;
     case MESSAGE_RELEASED:
@@ -232,9 +223,7 @@ static void add_event(struct story *s, const struct message_event *from)
         append(s, "waiting", from->time_ms)->until_ms = from->other_ms;
         break;
     case MESSAGE_DEPARTING:
-        e = append(s, "moving", from->time_ms);
-        if (from->cause != 0 && from->cause <= DEATH_DELIVERY_LIMIT)
-            e->reason = (char *)death_reason_name((enum death_reason)from->cause);
+        append(s, "moving", from->time_ms)->reason = reason_text(message_departure_reason(from->cause));
         break;
     case MESSAGE_REOPENED:
         append(s, "reopened", from->time_ms);

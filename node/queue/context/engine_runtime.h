@@ -99,8 +99,9 @@ struct queue_engine_runtime {
     uint64_t (*found_in_use_ns)(void *data, uint64_t queue_id);
     /* Returns true if the queue is transient, and its owner is ending it. */
     bool (*is_ending)(void *data, uint64_t queue_id);
-    /* Stores an event that the log has committed. If it is NULL, the engines record none. */
-    void (*record_event)(void *data, const struct stored_event *event);
+    /* Reports an event that the log has committed. If it is NULL, the engines record none. */
+    void (*record_event)(void *data, const struct stored_event *event, bool leads);
+    bool exports_spans; /* The events must include MESSAGE_SAMPLED. */
     /* Reports that queue_engine_each_stats may differ from its last call. May be NULL. */
     void (*stats_changed)(void *data, uint64_t log_id);
     /* Reports that a rule has removed `count` more messages from a queue in this log, and `total` since its

@@ -1,7 +1,8 @@
 /* Implements event.h. */
 #include "node/queue/history/event.h"
+#include "node/queue/table/table.h"
+#include "proto/queue/death.h"
 #include "proto/util/utf8.h"
-#include <string.h>
 
 /* X(bit in the mask, field, type). A field is stored only if it is not 0 or empty. */
 #define NUMBERS(X)                                                                                           \
@@ -10,7 +11,9 @@
     X(2, other_ms, int64_t)                                                                                  \
     X(3, level, uint8_t)                                                                                     \
     X(4, last_level, uint8_t)
-#define TEXTS(X) X(5, ids) X(6, user) X(7, client) X(8, address) X(9, error)
+#define TEXTS(X)                                                                                             \
+    X(5, ids)                                                                                                \
+    X(6, user) X(7, client) X(8, address) X(9, error) X(10, parent) X(11, message_id) X(12, correlation_id)
 
 static void copy_text(char *to, size_t capacity, const char *from)
 {
@@ -26,6 +29,37 @@ void queue_client_set(struct queue_client *c, const char *user, const char *name
     copy_text(c->user, sizeof c->user, user);
     copy_text(c->name, sizeof c->name, name);
     copy_text(c->address, sizeof c->address, address);
+}
+
+const char *message_failure_name(uint32_t cause)
+{
+    static const char *const names[] = {[FAILURE_REPORTED] = "reported",
+                                        [FAILURE_REJECTED] = "rejected",
+                                        [FAILURE_LEASE_EXPIRED] = "lease_expired",
+                                        [FAILURE_DISCONNECTED] = "disconnected",
+                                        [FAILURE_ABORTED] = "aborted"};
+    return cause <= FAILURE_ABORTED ? names[cause] : "unknown";
+}
+
+const char *message_departure_reason(uint32_t cause)
+{
+    return cause != 0 && cause <= DEATH_DELIVERY_LIMIT ? death_reason_name((enum death_reason)cause) : NULL;
+}
+
+const char *message_end_rule(uint32_t cause)
+{
+    const bool is_removal = cause >= TOTAL_REMOVED && cause < TOTAL_REMOVED + QUEUE_RULES &&
+                            cause != TOTAL_REMOVED + QUEUE_RULE_REDRIVE;
+    return is_removal ? queue_rules[cause - TOTAL_REMOVED].name : NULL;
+}
+
+const char *message_end_name(uint32_t cause)
+{
+    return cause == TOTAL_ACKNOWLEDGED                   ? "acknowledged"
+           : cause == TOTAL_DEAD_LETTERED                ? "dead_lettered"
+           : cause == TOTAL_REMOVED + QUEUE_RULE_REDRIVE ? "redriven"
+           : message_end_rule(cause) != NULL             ? "removed"
+                                                         : "unknown";
 }
 
 /* The 64-bit FNV-1a hash (Fowler, Noll and Vo). It needs no secret, because any publisher can use any id. */
@@ -87,6 +121,13 @@ void message_event_encode(const struct message_event *e, struct bytes *out)
         put_sized(out, e->field.data, e->field.size);
     TEXTS(X)
 #undef X
+}
+
+enum message_event_kind message_event_kind_of(const void *data, size_t size)
+{
+    struct reader r;
+    reader_init(&r, data, size);
+    return (enum message_event_kind)(uint8_t)reader_varint(&r);
 }
 
 bool message_event_decode(const void *data, size_t size, struct message_event *e)

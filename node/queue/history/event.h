@@ -6,6 +6,7 @@
 #include "proto/bytes.h"
 #include "proto/security/acl.h"
 #include "proto/trace_id.h"
+#include <string.h>
 
 /* The values of these three enums are stored and must not change. */
 enum message_event_kind {
@@ -19,6 +20,9 @@ enum message_event_kind {
     MESSAGE_REOPENED = 8,       /* By a redrive. */
     MESSAGE_ENDED = 9,          /* `cause` is the enum queue_total that counts it. */
     MESSAGE_BACKLOG_ENDED = 10, /* Likewise, for those from `level` to `last_level`. */
+    /* Has the span that sent a message, each time that the queue reads it. Only the export of spans needs
+     * it, so it is not part of the history. */
+    MESSAGE_SAMPLED = 11,
 };
 enum message_arrival { ARRIVAL_PUBLISHED = 0, ARRIVAL_DEAD_LETTER = 1, ARRIVAL_REDRIVEN = 2 };
 enum message_failure {
@@ -42,22 +46,37 @@ struct event_text {
     size_t size;
 };
 
+/* `text` may be NULL. */
+static inline struct event_text event_text_of(const char *text)
+{
+    return (struct event_text){text, text != NULL ? strlen(text) : 0};
+}
+
 /* A field that does not apply to the kind is 0. */
 struct message_event {
     enum message_event_kind kind;
     int64_t first, end; /* The event concerns each message from `first` to before `end`. */
     int64_t time_ms;    /* The cluster's time. */
     uint32_t deliveries, cause;
-    int64_t other_ms; /* Identified: the record's timestamp. Waiting: the end of the wait. */
+    /* Identified: the record's timestamp. Sampled: when it was due. Waiting: the end of the wait. */
+    int64_t other_ms;
     uint8_t level, last_level;
     struct event_text ids; /* Hashes from message_event_hash, of 8 big-endian bytes each. */
     struct event_text user, client, address, error;
+    struct event_text parent, message_id, correlation_id; /* `parent` is a struct span_ids. */
 };
+
+/* These return the names of the causes, as traces and spans show them. */
+const char *message_failure_name(uint32_t cause);
+const char *message_departure_reason(uint32_t cause); /* NULL for a redrive. */
+const char *message_end_name(uint32_t cause);
+const char *message_end_rule(uint32_t cause); /* NULL unless the end is a removal. */
 
 /* Only the hash of an id is stored, because an id can name a person. */
 uint64_t message_event_hash(const struct trace_id *id);
 bool message_event_has_id(const struct message_event *e, uint64_t hash);
 void message_event_encode(const struct message_event *e, struct bytes *out);
+enum message_event_kind message_event_kind_of(const void *data, size_t size); /* Without decoding it. */
 /* The texts point into `data`. Returns false if it is malformed. Ignores fields of later versions. */
 bool message_event_decode(const void *data, size_t size, struct message_event *e);
 

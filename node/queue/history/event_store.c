@@ -64,7 +64,9 @@ struct event_store {
     uint64_t used_bytes, buffered_bytes, next_number, dropped;
     struct list searches;
     struct env_timer flush, expiry;
-    bool must_flush, is_closed;
+    bool must_flush;
+    void (*closed)(void *data); /* NULL until the close. */
+    void *closed_data;
     struct metric metrics[2];
 
     /* While `is_busy`, these belong to the worker. */
@@ -321,7 +323,7 @@ static void start_job(struct event_store *s)
         plan_changes(s);
     if (begins_search)
         list_files(s, s->reading);
-    if (s->used_bytes > 0 && !s->is_closed && !env_timer_running(&s->expiry))
+    if (s->used_bytes > 0 && s->closed == NULL && !env_timer_running(&s->expiry))
         env_timer_start(env, &s->expiry,
                         (uint64_t)min_i64(EXPIRY_CHECK_MS, s->options.retention_ms / AGE_PARTS + 1) *
                             NS_PER_MS,
@@ -377,13 +379,14 @@ static void report_matches(struct event_store *s, struct event_search *search)
 
 static void destroy_if_closed(struct event_store *s)
 {
-    if (!s->is_closed || s->is_busy)
+    void (*closed)(void *data) = s->closed;
+    void *data = s->closed_data;
+    if (closed == NULL || s->is_busy)
         return;
-    while (!list_empty(&s->searches))
-        destroy_search(LIST_ITEM(list_first(&s->searches), struct event_search, node));
     sorted_set_clear(&s->owners, destroy_owner);
     bytes_close(&s->changes);
     free(s);
+    closed(data);
 }
 
 static void on_worked(struct env_work *job)
@@ -401,8 +404,7 @@ static void on_worked(struct env_work *job)
         report_matches(s, s->reading);
     s->reading = NULL;
     s->is_busy = false;
-    if (!s->is_closed)
-        start_job(s);
+    start_job(s);
     destroy_if_closed(s);
 }
 
@@ -503,19 +505,16 @@ struct event_store *event_store_open(const struct event_store_options *options)
     return s;
 }
 
-void event_store_close(struct event_store *s)
+void event_store_close(struct event_store *s, void (*closed)(void *data), void *data)
 {
-    s->is_closed = true;
+    s->closed = closed;
+    s->closed_data = data;
     env_timer_stop(s->options.env, &s->flush);
     env_timer_stop(s->options.env, &s->expiry);
     metrics_remove(&s->metrics[0]);
     metrics_remove(&s->metrics[1]);
-    s->options.reserve = NULL;
-    if (s->buffered_bytes > 0 && !s->is_busy) { /* A new job could outlast the lock on the directory. */
-        plan_changes(s);
-        work(&s->job);
-        on_worked(&s->job);
-        return;
-    }
+    while (!list_empty(&s->searches))
+        destroy_search(LIST_ITEM(list_first(&s->searches), struct event_search, node));
+    flush(s);
     destroy_if_closed(s);
 }

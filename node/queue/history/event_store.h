@@ -30,8 +30,9 @@ struct event_store_options {
 
 /* Lists the existing files, blocking. */
 struct event_store *event_store_open(const struct event_store_options *options);
-/* All searches must have ended. Writes the buffered events, blocking, or drops them if a job is running. */
-void event_store_close(struct event_store *s);
+/* Writes the buffered events and frees the store. All searches must have ended or been stopped. `closed` may
+ * run before this returns. */
+void event_store_close(struct event_store *s, void (*closed)(void *data), void *data);
 
 /* Copies the event, or drops and counts it if the disk is full or too slow. `owner` is a user_tag. */
 void event_store_add(struct event_store *s, uint64_t owner, const struct stored_event *event);

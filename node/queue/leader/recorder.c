@@ -1,8 +1,10 @@
 /* Implements recorder.h. */
 #include "node/queue/leader/recorder.h"
 #include "node/env/sabotage.h"
+#include "node/queue/leader/timer.h"
 #include "proto/queue/death.h"
 #include "proto/record.h"
+#include "proto/span_context.h"
 #include "proto/util/utf8.h"
 
 enum {
@@ -15,11 +17,6 @@ enum {
 static bool is_enabled(const struct served_queue *q)
 {
     return q->leader->replica->runtime->record_event != NULL;
-}
-
-static struct event_text text_of(const char *text)
-{
-    return (struct event_text){text, strlen(text)};
 }
 
 static void add(struct served_queue *q, struct message_event *e)
@@ -136,6 +133,31 @@ void recorder_note_batch(struct served_queue *q, const struct batch_header *head
         plan_require(&q->leader->plan);
 }
 
+static void note_if_sampled(struct served_queue *q, int64_t offset, const struct cached_record *record)
+{
+    struct reader r;
+    struct record_fields f;
+    struct record_header h;
+    struct span_context parent;
+    reader_init(&r, record->encoded.data, record->encoded.size);
+    if (!record_read(&r, &f) || !span_context_of_headers(f.headers, &parent) ||
+        !(parent.is_sampled || env_sabotaged(q->leader->log->env, SABOTAGE_SAMPLING_IGNORED)))
+        return;
+    struct message_event e = {MESSAGE_SAMPLED, offset, offset + 1,
+                              .other_ms =
+                                  max_i64(record->facts.timestamp_ms, timer_due_ms(q, &record->facts)),
+                              .parent = {(const char *)&parent.ids, sizeof parent.ids}};
+    for (size_t i = 0; i < f.header_count && record_header_read(&f.headers, &h); i++) {
+        const struct event_text value = {(const char *)h.value,
+                                         h.value_size <= TRACE_ID_MAX ? h.value_size : 0};
+        if (message_header_has_name(&h, HEADER_MESSAGE_ID))
+            e.message_id = value;
+        else if (trace_header_of(h.key, h.key_size) == TRACE_HEADER_CORRELATION_ID)
+            e.correlation_id = value;
+    }
+    add(q, &e);
+}
+
 void recorder_note_record(struct served_queue *q, int64_t offset, const struct cached_record *record)
 {
     struct recorder_state *s = &q->recorder;
@@ -151,6 +173,8 @@ void recorder_note_record(struct served_queue *q, int64_t offset, const struct c
             return;
         identify(q, offset, &record->run, record->encoded.data, record->encoded.size, &identity, false);
     }
+    if (q->leader->replica->runtime->exports_spans)
+        note_if_sampled(q, offset, record);
     s->traced_end = max_i64(s->traced_end, offset + 1);
 }
 
@@ -167,9 +191,9 @@ void recorder_note_delivery(struct served_queue *q, const struct range *lease,
 {
     if (may_have_id(q, lease->first))
         add_for_range(q, lease,
-                      &(struct message_event){MESSAGE_DELIVERED, .user = text_of(client->user),
-                                              .client = text_of(client->name),
-                                              .address = text_of(client->address)});
+                      &(struct message_event){MESSAGE_DELIVERED, .user = event_text_of(client->user),
+                                              .client = event_text_of(client->name),
+                                              .address = event_text_of(client->address)});
 }
 
 void recorder_note_return(struct served_queue *q, const struct range *lease, enum message_event_kind kind)
@@ -197,7 +221,7 @@ static struct message_event end_event(const struct served_queue *q, enum message
     const bool is_requested = q->recorder.requester != NULL && (total == TOTAL_REMOVED + QUEUE_RULE_PURGE ||
                                                                 total == TOTAL_REMOVED + QUEUE_RULE_SEEK);
     return (struct message_event){kind, .cause = (uint32_t)total,
-                                  .user = text_of(is_requested ? q->recorder.requester : "")};
+                                  .user = event_text_of(is_requested ? q->recorder.requester : "")};
 }
 
 /* Records the end of the open messages below `end` that have one of the `states`, which are bits. */

@@ -11,7 +11,7 @@
 
 /* These describe the body or the trace, and keep their names. All others get a prefix. */
 static const char *const standard_headers[] = {HEADER_CONTENT_TYPE, "content-encoding", "traceparent",
-                                               "tracestate"};
+                                               "tracestate", "b3"};
 
 static void put_text(struct bytes *out, const char *text)
 {

@@ -1,13 +1,13 @@
 /* Implements trace_context.h. The sections are those of W3C Trace Context, Level 1. */
 #include "node/frontend/common/http/trace_context.h"
 #include "proto/queue/message.h"
+#include "proto/span_context.h"
 #include "proto/trace_id.h"
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
 enum {
-    TRACEPARENT_SIZE = 55, /* In version 00. */
     STATE_MEMBERS_MAX = 32,
     STATE_PART_MAX = 256, /* Limit on a member's key, and on its value. */
 };
@@ -17,9 +17,8 @@ enum {
 };
 enum { B3_SIZE = sizeof("0123456789abcdef0123456789abcdef-0123456789abcdef-1-0123456789abcdef") };
 
-#define HEX_DIGITS "0123456789abcdef"
-#define KEY_START  "abcdefghijklmnopqrstuvwxyz0123456789"
-#define SPACES     " \t"
+#define KEY_START "abcdefghijklmnopqrstuvwxyz0123456789"
+#define SPACES    " \t"
 
 unsigned trace_context_kind_of(const char *name, size_t size)
 {
@@ -50,29 +49,6 @@ static unsigned find_value(const struct http_request *request, unsigned kind, st
     }
     bytes_put_u8(out, 0);
     return count;
-}
-
-/* Returns the text after a number of so many digits, or NULL if there is none, or if it is zero. */
-static const char *skip_id(const char *text, size_t digits)
-{
-    return strspn(text, HEX_DIGITS) == digits && strspn(text, "0") < digits ? text + digits : NULL;
-}
-
-static bool is_id(const char *text, size_t digits)
-{
-    return skip_id(text, digits) != NULL && text[digits] == '-';
-}
-
-/* Sections 3.2.2 and 3.2.4. A later version may have more fields. */
-static bool is_traceparent(const char *text)
-{
-    if (strspn(text, HEX_DIGITS) != 2 || text[2] != '-' || strncmp(text, "ff", 2) == 0 ||
-        !is_id(text + 3, 32) || !is_id(text + 36, 16) || strspn(text + 53, HEX_DIGITS) != 2)
-        return false;
-    for (const char *c = text; *c != '\0'; c++)
-        if (*c <= ' ' || *c > '~' || *c == ',')
-            return false;
-    return text[TRACEPARENT_SIZE] == '\0' || (text[TRACEPARENT_SIZE] == '-' && strncmp(text, "00", 2) != 0);
 }
 
 /* Section 3.3.1.3. */
@@ -122,46 +98,23 @@ static void copy_value(const struct http_request *request, const char *name, cha
     snprintf(out, B3_SIZE + 1, "%.*s", (int)trimmed_size(value, strlen(value)), value);
 }
 
-/* Checks TRACE_ID-SPAN_ID[-SAMPLING][-PARENT_ID] (openzipkin/b3-propagation). */
-static bool is_b3(const char *text)
-{
-    const char *at = skip_id(text, strcspn(text, "-") == 16 ? 16 : 32);
-    if (at == NULL || *at != '-' || (at = skip_id(at + 1, 16)) == NULL)
-        return false;
-    if (at[0] == '-' && strcspn(at + 1, "-") == 1 && strchr("01d", at[1]) != NULL)
-        at += 2;
-    if (at[0] == '-')
-        at = skip_id(at + 1, 16);
-    return at != NULL && *at == '\0';
-}
-
-/* Returns the SAMPLING field for the multiple headers, with its separator. */
-static const char *b3_sampling(const struct http_request *request)
-{
-    char value[B3_SIZE + 1];
-    copy_value(request, "X-B3-Flags", value);
-    if (strcmp(value, "1") == 0)
-        return "-d";
-    copy_value(request, "X-B3-Sampled", value);
-    if (strcmp(value, "1") == 0 || strcmp(value, "true") == 0)
-        return "-1";
-    return strcmp(value, "0") == 0 || strcmp(value, "false") == 0 ? "-0" : "";
-}
-
 /* Writes the request's B3 context as the single header, which takes precedence and is the form for messages.
  * Returns false if the request has none that is valid. */
 static bool find_b3(const struct http_request *request, char out[B3_SIZE + 1])
 {
-    char trace_id[B3_SIZE + 1], span_id[B3_SIZE + 1];
+    char trace_id[B3_SIZE + 1], span_id[B3_SIZE + 1], flags[B3_SIZE + 1], sampled[B3_SIZE + 1];
+    struct span_context context;
     copy_value(request, "b3", out);
-    if (is_b3(out))
+    if (span_context_of_b3(out, &context))
         return true;
     copy_value(request, "X-B3-TraceId", trace_id);
     copy_value(request, "X-B3-SpanId", span_id);
+    copy_value(request, "X-B3-Flags", flags);
+    copy_value(request, "X-B3-Sampled", sampled);
     if (strlen(trace_id) > 32 || strlen(span_id) != 16)
         return false;
-    snprintf(out, B3_SIZE + 1, "%.32s-%.16s%s", trace_id, span_id, b3_sampling(request));
-    return is_b3(out);
+    snprintf(out, B3_SIZE + 1, "%.32s-%.16s%s", trace_id, span_id, span_context_b3_sampling(flags, sampled));
+    return span_context_of_b3(out, &context);
 }
 
 void trace_context_inherit(const struct http_request *request, unsigned own_kinds,
@@ -174,7 +127,7 @@ void trace_context_inherit(const struct http_request *request, unsigned own_kind
     bytes_init(&text);
     /* A state belongs to its parent, so it is dropped with an invalid or unused one (section 3.3). */
     if (!has_parent && find_value(request, TRACE_HEADER_TRACEPARENT, &text) == 1 &&
-        is_traceparent((const char *)text.data)) {
+        span_context_of_traceparent((const char *)text.data, &(struct span_context){0})) {
         add(data, "traceparent", (const char *)text.data);
         if (!(own_kinds & KIND_TRACESTATE) && join_state(request, &text))
             add(data, "tracestate", (const char *)text.data);
