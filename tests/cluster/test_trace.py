@@ -2,6 +2,7 @@
 """test_trace.py BUILD_DIR [CASE...]: traces ids on real clusters, through the HTTP API and the tool."""
 import contextlib
 import glob
+import http.server
 import json
 import os
 import re
@@ -10,6 +11,8 @@ import socket
 import ssl
 import subprocess
 import sys
+import tempfile
+import threading
 from unittest.mock import ANY
 
 sys.dont_write_bytecode = True
@@ -264,6 +267,95 @@ def test_only_readable_messages_are_shown():
         assert delivery == {"type": "delivered", "time_ms": ANY, "delivery": 1}, "another user's client is named"
         c.tool("queue", "purge", "own", "--yes")
         assert "own" not in json.dumps(trace(ann, "id")) and "queue own: acknowledged" in c.tool("trace", "id")
+
+
+def protobuf_fields(data):
+    """Returns the values of each field number. Numbers of a fixed size stay bytes."""
+    def varint():
+        nonlocal data
+        size = next(i for i, byte in enumerate(data, 1) if byte < 128)
+        value, data = sum((byte & 127) << 7 * i for i, byte in enumerate(data[:size])), data[size:]
+        return value
+
+    fields = {}
+    while data:
+        number, wire_type = divmod(varint(), 8)
+        if wire_type == 0:
+            value = varint()
+        else:
+            size = varint() if wire_type == 2 else {1: 8, 5: 4}[wire_type]
+            value, data = data[:size], data[size:]
+        fields.setdefault(number, []).append(value)
+    return fields
+
+
+class Collector(http.server.BaseHTTPRequestHandler):
+    """Keeps (trace id, parent, name, error, outcome) of each span, and claims to reject one of the first request."""
+    spans = []
+
+    def do_POST(self):
+        request = protobuf_fields(self.rfile.read(int(self.headers["content-length"])))
+        assert (self.path, self.headers["x-key"], self.headers["content-type"]) == ("/v1/traces", "k", "application/x-protobuf")
+        response = b"" if self.spans else b"\x0a\x02\x08\x01"
+        for span in map(protobuf_fields, protobuf_fields(protobuf_fields(request[1][0])[2][0])[2]):
+            attributes = {a[1][0]: protobuf_fields(a[2][0]).get(1, [b""])[0] for a in map(protobuf_fields, span[9])}
+            error = protobuf_fields(span.get(15, [b""])[0]).get(2, [b""])[0]
+            self.spans.append((span[1][0].hex(), span[4][0].hex(), span[5][0].decode(), error.decode(),
+                               attributes.get(b"messaging.flotilla.outcome", b"").decode()))
+        self.send_response(200)
+        self.send_header("content-length", str(len(response)))
+        self.end_headers()
+        self.wfile.write(response)
+
+    def log_message(self, *_):
+        pass
+
+
+def test_spans_are_exported_without_a_history():
+    sampled, unsampled, expiring, parent = "1" * 32, "2" * 32, "3" * 16, "4" * 16
+
+    def spans(trace_id, *ignored):
+        return [span[2:] for span in Collector.spans if span[:2] == (trace_id, parent) and span[2] not in ignored]
+
+    collector = http.server.HTTPServer(("127.0.0.1", 0), Collector)
+    threading.Thread(target=collector.serve_forever, daemon=True).start()
+    with tempfile.NamedTemporaryFile("w") as headers:
+        print("X-Key: k", file=headers, flush=True)
+        with cluster("--nodes", "1", f"--node-option=--otlp-endpoint=http://127.0.0.1:{collector.server_port}/",
+                     f"--node-option=--otlp-headers-file={headers.name}", "--node-option=--message-history-size=0") as c:
+            api = Client(c.addresses[0])
+            api("PUT", "/queues/q", {"settings": {"max-attempts": "2"}})
+            api("POST", "/queues/q/messages", {"value": "a", "headers": {"traceparent": f"00-{unsampled}-{parent}-00"}})
+            api("POST", "/queues/q/settle", {"receipt": receive(api, "q")})
+            api("POST", "/queues/q/messages", {"value": "b", "headers": {"traceparent": f"00-{sampled}-{parent}-01"}})
+            for error in "one", "two":
+                api("POST", "/queues/q/settle", {"receipt": receive(api, "q"), "outcome": "retry", "delay_ms": 50, "error": error})
+            eventually(lambda: story(api, sampled)[-1] == ("dead_lettered", "q.dead", "ready"))
+            api.redrive("/queues/q.dead")
+            api("POST", "/queues/q/settle", {"receipt": receive(api, "q")})
+            eventually(lambda: len(spans(sampled, "wait q")) == 7)
+            assert spans(sampled)[0] == ("wait q", "", "")
+            assert sorted(spans(sampled, "wait q")) == [
+                ("backoff q", "", ""), ("dead_letter q", "", "dead_lettered"), ("deliver q", "", "acknowledged"),
+                ("deliver q", "one", "failed"), ("deliver q", "two", "failed"), ("redrive q.dead", "", "redriven"),
+                ("wait q.dead", "", "")], Collector.spans
+
+            api("PUT", "/queues/brief", {"settings": {"ttl": "100ms", "dead-letter": "none"}})
+            api("POST", "/queues/brief/messages", {"value": "c", "headers": {"b3": f"{expiring}-{parent}-1"}})
+            eventually(lambda: spans("0" * 16 + expiring) == [("wait brief", "", "removed")])
+            eventually(lambda: metric(api, "flotilla_spans_exported_total") == len(Collector.spans) - 1)
+            assert spans(unsampled) == [] and metric(api, "flotilla_spans_dropped_total") == 1
+
+
+def test_unusable_collector_settings_are_rejected():
+    with tempfile.TemporaryDirectory() as directory:
+        for expected, *options in [("must begin with http", "--otlp-endpoint", "jaeger:4318"),
+                                   ("takes no user", "--otlp-endpoint", "https://ann:secret@jaeger"),
+                                   ("no effect without otlp-endpoint", "--otlp-headers-file", __file__),
+                                   ("NAME: VALUE", "--otlp-endpoint", "http://jaeger", "--otlp-headers-file", "/etc/hostname")]:
+            result = subprocess.run(["flotillad", "--data-dir", directory, "--peer-port", "0", *options],
+                                    capture_output=True, text=True, timeout=60)
+            assert result.returncode != 0 and expected in result.stderr, result.stderr
 
 
 if __name__ == "__main__":

@@ -76,6 +76,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     configure_listeners(c, options->has_protocols);
     c->queue_transient_bytes = options->has_protocols ? 32 * 1024 : 0;
     snprintf(c->webhook_hosts, sizeof(c->webhook_hosts), CLUSTER_WEBHOOK_HOST);
+    snprintf(c->otlp_endpoint, sizeof(c->otlp_endpoint), SIM_COLLECTOR_URL);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
     /* At the default limits, the throttle would never delay the small amount of data in a run. */

@@ -2,6 +2,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/dispatch.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
@@ -145,7 +146,7 @@ static void visit_settled(struct served_queue *q, const struct leader_scan *scan
 /* Discards or redrives one message. Returns 0, ERR_QUEUE_STATE_FULL, or ERR_OVERLOADED if the mover must
  * catch up first. */
 static int remove_message(struct served_queue *q, const struct leader_scan *scan, const struct range *message,
-                          const struct message_facts *facts, bool is_open)
+                          const struct cached_record *record, bool is_open)
 {
     bool is_redrive = scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] - q->state->open.waiting >= REDRIVE_WINDOW)
@@ -153,12 +154,12 @@ static int remove_message(struct served_queue *q, const struct leader_scan *scan
     if (scan->edited.size > 0 &&
         (q->state->open.detail_bytes + scan->edited.size > DETAIL_BYTES_MAX || served_queue_table_is_full(q)))
         return ERR_QUEUE_STATE_FULL;
-    if (!is_open) {
-        if (q->state->skipped.count >= skipped_ranges_limit(q) ||
-            (is_redrive && served_queue_capacity(q) == 0))
-            return ERR_QUEUE_STATE_FULL;
-        backlog_skip(q, message->first, facts);
-    }
+    if (!is_open &&
+        (q->state->skipped.count >= skipped_ranges_limit(q) || (is_redrive && served_queue_capacity(q) == 0)))
+        return ERR_QUEUE_STATE_FULL;
+    recorder_note_record(q, message->first, record);
+    if (!is_open)
+        backlog_skip(q, message->first, &record->facts);
     if (is_redrive) {
         struct range moving = range_in_state(message, message->first, message->end, MESSAGE_MOVING);
         moving.target_queue_id = scan->target_queue_id;
@@ -262,7 +263,7 @@ static int visit(struct served_queue *q, const struct leader_scan *scan, const s
         if (message.state == MESSAGE_LEASED)
             return 0;
         int status = check_redrive(q, scan, &message, record, result);
-        if (status != 0 || (status = remove_message(q, scan, &message, &record->facts, open != NULL)) != 0)
+        if (status != 0 || (status = remove_message(q, scan, &message, record, open != NULL)) != 0)
             return status;
     }
     result->result.count++;

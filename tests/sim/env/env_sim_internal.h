@@ -37,7 +37,9 @@ struct sim_due {
 };
 
 struct sim {
-    struct sim_bucket_observer *bucket_observer; /* May be NULL. */
+    struct sim_bucket_observer *bucket_observer;                    /* May be NULL. */
+    unsigned (*collect)(void *data, const void *body, size_t size); /* May be NULL. */
+    void *collect_data;
     struct prng prng;
     uint64_t now_ns;
     uint64_t hash;

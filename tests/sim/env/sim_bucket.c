@@ -159,6 +159,13 @@ struct sim_bucket *sim_bucket_origin(const struct sim_bucket *b)
     return b->origin;
 }
 
+void sim_set_collector(struct sim *sim, unsigned (*collect)(void *data, const void *body, size_t size),
+                       void *data)
+{
+    sim->collect = collect;
+    sim->collect_data = data;
+}
+
 void sim_bucket_observe(struct sim *sim, struct sim_bucket_observer observer)
 {
     sim->bucket_observer = memory_dup(&observer, sizeof observer);
@@ -402,7 +409,12 @@ static struct http_transfer *send_request(struct http_client *client, const stru
                                 .data = r->data};
     if (t->bucket != NULL && strncmp(r->url, ENDPOINT "/", strlen(ENDPOINT "/")) != 0)
         t->bucket = strncmp(r->url, ORIGIN "/", strlen(ORIGIN "/")) == 0 ? t->bucket->origin : NULL;
-    if (t->bucket == NULL || p->dead) {
+    if (strcmp(r->url, SIM_COLLECTOR_URL "/v1/traces") == 0 && !p->dead) {
+        struct sim *sim = p->host->sim;
+        t->outcome.status =
+            sim->collect != NULL ? sim->collect(sim->collect_data, r->body, r->body_size) : 200;
+        respond_after(t, t->outcome.status != 0 ? HOP_NS : patience_ns);
+    } else if (t->bucket == NULL || p->dead) {
         respond_after(t, patience_ns);
     } else if (strncmp(r->url + strlen(ENDPOINT), "/backups/" PREFIX, strlen("/backups/" PREFIX)) != 0 &&
                strstr(r->url, "/backups?list-type=2&prefix=shop%2F") == NULL) {

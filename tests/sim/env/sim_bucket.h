@@ -34,6 +34,12 @@ struct sim_bucket_observer {
 };
 void sim_bucket_observe(struct sim *sim, struct sim_bucket_observer observer);
 
+/* The other server that an operator can name. `collect` gets a request's body, and returns the HTTP status,
+ * or 0 for no response. Without it, the collector accepts everything. */
+#define SIM_COLLECTOR_URL "http://collector.test"
+void sim_set_collector(struct sim *sim, unsigned (*collect)(void *data, const void *body, size_t size),
+                       void *data);
+
 /* The rates are per million requests. */
 struct sim_bucket_faults {
     uint64_t latency_min_ns, latency_max_ns;

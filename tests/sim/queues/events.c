@@ -25,8 +25,10 @@ static void check_message(struct queue_model *q, int64_t offset, const struct me
 {
     struct copy *c = replay_copy(q, offset);
     const uint32_t level = fates_level(q, offset);
+    spans_note_event(q, offset, e);
     switch (e->kind) {
     case MESSAGE_IDENTIFIED:
+    case MESSAGE_SAMPLED:
         if (!replay_belongs(q, offset))
             replay_fail(q, offset, "has a recorded id, but is not a message of the queue");
         break;

@@ -19,7 +19,7 @@
 #include "node/service/queues/publish/publisher.h"
 #include "tests/sim/queues/verifier.h"
 
-enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 7 };
+enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 8 };
 /* A store is the storage of a queue: its id, or this value for a topic. */
 enum { SHARED_STORE = 0 };
 

@@ -1,4 +1,5 @@
 /* Composes random messages, and sends them through a client or a node's service. */
+#include "tests/sim/queues/publishers.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/publish/publisher.h"
@@ -7,7 +8,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/clients/forgery.h"
 #include "tests/sim/queues/messages.h"
-#include "tests/sim/queues/publishers.h"
+#include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -37,7 +38,7 @@ struct draft {
     char routing_key[SIM_QUEUE_NAME_SIZE];
     const char *exchange;
     unsigned char body[MESSAGE_BODY_SIZE_MAX];
-    char key[8];
+    char key[8], traceparent[SPANS_TRACEPARENT_SIZE];
     char values[MESSAGE_HEADERS_MAX][24];
     struct record_header headers[MESSAGE_HEADERS_MAX];
     struct record record;
@@ -137,6 +138,9 @@ static void compose(struct sim_publisher *p, struct draft *d)
         add_header(d, HEADER_ENDS_KEY, 1);
     add_header(d, HEADER_COLOR, draw(p, COLORS));
     add_header(d, m->to.is_topic && draw(p, 2) == 0 ? HEADER_DEDUP_ID : HEADER_MESSAGE_ID, m->original->id);
+    if (spans_write_traceparent(m, d->traceparent))
+        d->headers[d->record.header_count++] = (struct record_header){
+            "traceparent", strlen("traceparent"), (unsigned char *)d->traceparent, strlen(d->traceparent)};
     if (m->to.exchange == BY_SELECTOR)
         add_header(d, HEADER_SELECTED, m->to.key);
     /* 32 and 63 share a bit in the side index. */

@@ -83,6 +83,7 @@ struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct
     plan_draw(&q->plan, cluster->sim, is_favored ? RULE_REDELIVERS_IN_ORDER : 0);
     q->operator=(struct queue_operator){.verifier = &q->verifier, .plan = &q->plan, .workload = workload};
     q->publishing = (struct publishing){.verifier = &q->verifier, .plan = &q->plan};
+    spans_start(&q->verifier);
     q->observers = observers_create(&q->verifier);
     q->liveness = liveness_create(&q->verifier);
     cluster->observer = (struct cluster_observer){q, on_node_started, on_node_stopping};
@@ -243,6 +244,7 @@ void queue_workload_end(struct queue_workload *q)
     if (q == NULL)
         return;
     q->publishing.has_ended = true;
+    spans_note_calm(&q->verifier);
     for (unsigned i = 0; i < WORKLOAD_MACHINES; i++)
         if (q->machines[i].workers != NULL)
             workers_drain(q->machines[i].workers);
@@ -283,7 +285,7 @@ bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_s
     }
     if (!q->verifier.is_stopped)
         transactors_check_messages(&q->verifier);
-    return true;
+    return spans_are_complete(&q->verifier, why, why_size);
 }
 
 uint64_t queue_workload_longest_backoff_ms(const struct queue_workload *q)

@@ -387,6 +387,7 @@ static void add_record(struct log_model *log, const struct record *record)
     }
     r.has_searched_key = record->key_size >= strlen(SEARCHED_KEY) &&
                          memcmp(record->key, SEARCHED_KEY, strlen(SEARCHED_KEY)) == 0;
+    r.has_traceparent = message_header(record, "traceparent") != NULL;
     r.version = message_version(record);
     r.is_relocated = message_header_number(message_header(record, HEADER_RELOCATED), &r.facts.timestamp_ms);
     bytes_append(&log->records, &r, sizeof(r));

@@ -33,7 +33,7 @@ struct record_model {
     const struct definition *origin; /* The first queue with the name in which it died, or NULL. */
     bool is_relocated;               /* True for the copy that a relocation has appended. */
     bool is_hole;                    /* A skip, a marker, or a record of an aborted transaction. */
-    bool has_searched_key;
+    bool has_searched_key, has_traceparent;
     uint64_t version; /* See message_version. */
 };
 
@@ -65,6 +65,8 @@ struct copy {
     uint32_t recorded_delivery;      /* The number in its latest event about a lease, or 0. */
     bool has_recorded_end;           /* The next operation must end it, for `recorded_cause`. */
     enum queue_total recorded_cause;
+    bool is_in_delivery; /* This field and the next are private to spans.c. */
+    uint64_t calm_term;
     uint32_t edited_sizes; /* A bit for the body size of each edit with which it has departed. */
 };
 
@@ -211,6 +213,18 @@ void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
 void events_check(struct queue_model *q, const struct operation *op);
 /* Must precede each change of a fate to FATE_SETTLED that a total counts. */
 void events_note_end(struct queue_model *q, int64_t offset, enum queue_total cause);
+
+/* ---- spans.c ---- */
+
+enum { SPANS_TRACEPARENT_SIZE = 56 };
+struct message_event;
+
+void spans_start(struct queue_verifier *v);
+/* Returns false if the message is to be sent without one. */
+bool spans_write_traceparent(const struct tracked_message *m, char text[SPANS_TRACEPARENT_SIZE]);
+void spans_note_event(struct queue_model *q, int64_t offset, const struct message_event *e);
+void spans_note_calm(struct queue_verifier *v); /* Reports that the faults have ended. */
+bool spans_are_complete(struct queue_verifier *v, char *why, size_t why_size);
 
 /* ---- totals.c ---- */
 

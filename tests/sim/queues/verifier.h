@@ -25,8 +25,9 @@ struct queue_verifier {
     struct bytes purged;                          /* The names of the queues whose purge was requested. */
     uint64_t policy_versions[CLUSTER_MAX_NODES];  /* The metadata_queues_version that was last checked. */
     struct tracked_transaction *last_transaction; /* The start of a list of all, or NULL. */
-    bool is_stopped;                              /* If true, the taps only forward. */
-    uint64_t longest_backoff_ms;                  /* See queue_workload_longest_backoff_ms. */
+    struct span_model *spans;
+    bool is_stopped;             /* If true, the taps only forward. */
+    uint64_t longest_backoff_ms; /* See queue_workload_longest_backoff_ms. */
 };
 
 #define VERIFIER_FAIL(v, ...) history_fail((v)->history, __VA_ARGS__)

@@ -202,6 +202,11 @@ static bool on_event(void *status, const struct stored_event *event)
     return true;
 }
 
+static void on_store_closed(void *data)
+{
+    (void)data;
+}
+
 static void on_searched(void *status)
 {
     (void)status;
@@ -222,7 +227,7 @@ static int message_history(void)
     event_search_start(store,
                        &(struct event_query){&(struct event_key){0}, 1, 0, on_event, on_searched, &status});
     sim_run_for(sim, pause_ns);
-    event_store_close(store);
+    event_store_close(store, on_store_closed, NULL);
     sim_run_for(sim, pause_ns);
     metrics_close(&metrics);
     return status;

@@ -37,10 +37,22 @@ static void open_store(void)
                                                              RETENTION_MS, time_ms, NULL});
 }
 
+static void on_closed(void *data)
+{
+    (void)data;
+    f.store = NULL;
+}
+
+static bool is_closed(void *data)
+{
+    (void)data;
+    return f.store == NULL;
+}
+
 static void close_store(void)
 {
-    event_store_close(f.store);
-    run(1000);
+    event_store_close(f.store, on_closed, NULL);
+    assert_true(is_closed(NULL) || sim_run_until(f.sim, 10000 * NS_PER_MS, is_closed, NULL));
 }
 
 static int set_up(void **state)
@@ -170,6 +182,18 @@ static void test_corrupt_block_costs_only_the_rest_of_its_file(void **state)
     assert_int_equal(count(1, 2), 1);
 }
 
+static void test_close_waits_for_a_running_job_and_writes_the_rest(void **state)
+{
+    enum { EVENTS = 600 }; /* They fill a buffer, which starts a job. */
+    (void)state;
+    for (int64_t offset = 0; offset < EVENTS; offset++)
+        add(1, offset);
+    close_store();
+    open_store();
+    assert_int_equal(count(1, 0), 1);
+    assert_int_equal(count(1, EVENTS - 1), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -178,6 +202,7 @@ int main(void)
         TEST(test_flood_displaces_only_its_own_oldest_events),
         TEST(test_expired_events_leave_the_disk_without_further_traffic),
         TEST(test_corrupt_block_costs_only_the_rest_of_its_file),
+        TEST(test_close_waits_for_a_running_job_and_writes_the_rest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
