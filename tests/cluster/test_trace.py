@@ -340,7 +340,7 @@ def test_spans_are_exported_without_a_history():
                 ("deliver q", "one", "failed"), ("deliver q", "two", "failed"), ("redrive q.dead", "", "redriven"),
                 ("wait q.dead", "", "")], Collector.spans
 
-            api("PUT", "/queues/brief", {"settings": {"ttl": "100ms", "dead-letter": "none"}})
+            api("PUT", "/queues/brief", {"settings": {"ttl": "100ms", "dead-letter": "drop"}})
             api("POST", "/queues/brief/messages", {"value": "c", "headers": {"b3": f"{expiring}-{parent}-1"}})
             eventually(lambda: spans("0" * 16 + expiring) == [("wait brief", "", "removed")])
             eventually(lambda: metric(api, "flotilla_spans_exported_total") == len(Collector.spans) - 1)
