@@ -60,7 +60,7 @@ const struct reserved_header reserved_headers[] = {
     /* Dead letters. Retry libraries publish the history again to continue its counts, so the broker trusts
      * only the entries that the chain covers. */
     {STORED("flotilla-death", SET_BY_ANYONE)},
-    {STORED("flotilla-first-death", SET_BY_ANYONE)},
+    {STORED("flotilla-first-death", SET_BY_IMPORT)},
     {STORED("flotilla-dead-chain", SET_BY_BROKER)},
     {STORED("flotilla-dead-position", SET_BY_BROKER)},
     {STORED("flotilla-dead-queue", SET_BY_WRITER)},

@@ -24,7 +24,7 @@ struct export
 
     /* Properties of the record that decide which headers the table gets. */
     const struct record_header *first_cc, *last_death, *first_death;
-    bool has_own_cc, has_own_first_death, is_from_stream;
+    bool has_own_cc, is_from_stream;
 
     struct bytes *table;
     size_t table_max;
@@ -39,11 +39,6 @@ static struct amqp_text name_of(const struct record_header *h)
 static struct amqp_text value_of(const struct record_header *h)
 {
     return (struct amqp_text){(const char *)h->value, h->value_size};
-}
-
-static bool has_prefix(const struct record_header *h, const char *prefix)
-{
-    return h->key_size >= strlen(prefix) && memcmp(h->key, prefix, strlen(prefix)) == 0;
 }
 
 /* ---- types and properties ---- */
@@ -120,7 +115,6 @@ static void find_properties(struct export *e)
         if (letter_of(e, index++) == AMQP_PROPERTY_LETTER)
             take_property(e, h);
         e->has_own_cc |= amqp_text_is(name_of(h), "CC");
-        e->has_own_first_death |= has_prefix(h, "x-first-death-");
     }
 }
 
@@ -158,6 +152,17 @@ static void put_count(struct export *e, const char *name, uint32_t count)
     keep_if_it_fits(e, start);
 }
 
+static bool is_death_summary(struct amqp_text name)
+{
+    static const char *const names[] = {"x-first-death-exchange", "x-first-death-queue",
+                                        "x-first-death-reason",   "x-last-death-exchange",
+                                        "x-last-death-queue",     "x-last-death-reason"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (amqp_text_is(name, names[i]))
+            return true;
+    return false;
+}
+
 /* Returns true if the header is delivered as a property, or if the broker writes a newer one with its name.
  */
 static bool is_replaced(const struct export *e, const struct record_header *h)
@@ -168,7 +173,7 @@ static bool is_replaced(const struct export *e, const struct record_header *h)
             return true;
     return (e->last_death != NULL && amqp_text_is(name, AMQP_X_DEATH)) ||
            (e->is_from_stream && amqp_text_is(name, "x-stream-offset")) ||
-           (e->first_death != NULL && has_prefix(h, "x-last-death-")) ||
+           (e->first_death != NULL && is_death_summary(name)) ||
            (e->options->counts.prior_deliveries > 0 && amqp_text_is(name, "x-acquired-count")) ||
            (e->options->counts.has_failures && amqp_text_is(name, "x-delivery-count"));
 }
@@ -227,7 +232,7 @@ static void put_reserved_header(struct export *e, const struct record_header *h)
     } else if (h == e->last_death) {
         put_array(e, AMQP_X_DEATH, h, put_death_item);
     } else if (h == e->first_death) {
-        put_death_summary(e, "first", e->has_own_first_death ? NULL : h);
+        put_death_summary(e, "first", h);
         put_death_summary(e, "last", e->last_death);
     } else if (amqp_text_is(name_of(h), HEADER_DEAD_ERROR)) {
         put_string(e, HEADER_DEAD_ERROR, value_of(h));

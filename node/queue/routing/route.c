@@ -68,10 +68,7 @@ static struct record with_deaths(struct route_result *route, const struct record
     bytes_append(&route->types, types.data, types.size);
 
     show(route, AMQP_X_DEATH, AMQP_ARRAY, newest->value, newest->value_size);
-    /* A message that a client has published again keeps the first death that it came with. */
-    if (message_header(record, first[0]) == NULL && message_header(record, first[1]) == NULL &&
-        message_header(record, first[2]) == NULL)
-        show_death(route, message_header(record, HEADER_FIRST_DEATH), &route->deaths[0], first);
+    show_death(route, message_header(record, HEADER_FIRST_DEATH), &route->deaths[0], first);
     show_death(route, newest, &route->deaths[1], last);
     if (record->key != NULL)
         show(route, HEADER_KEY, 0, record->key, record->key_size);

@@ -60,6 +60,27 @@ static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
     }
 }
 
+static void test_first_death_that_publisher_claims_is_replaced_for_consumers_and_bindings(void **state)
+{
+    static const char *const claims[] = {"x-first-death-queue=forged x-last-death-queue=forged",
+                                         "flotilla-first-death=queue=forged&reason=maxlen&count=1&time=1"};
+    (void)state;
+    amqp_client_declare(c, "short", "x-message-ttl=0 x-dead-letter-exchange=amq.headers");
+    amqp_client_call(
+        c, METHOD(QUEUE_BIND, .queue = TEXT("q"), .exchange = TEXT("amq.headers"),
+                  .arguments = amqp_client_table(c, "x-match=all-with-x x-first-death-queue=short")));
+    amqp_client_consume(c, "q", "t");
+    for (size_t i = 0; i < sizeof claims / sizeof claims[0]; i++) {
+        publish_with("", "short",
+                     &(struct amqp_content){.properties[AMQP_HEADERS] = amqp_client_table(c, claims[i])},
+                     "m");
+        amqp_client_delivery(c, "m");
+        assert_amqp_text(field(headers(), "x-first-death-queue").bytes, "short");
+        assert_amqp_text(field(headers(), "x-first-death-reason").bytes, "expired");
+        assert_amqp_text(field(headers(), "x-last-death-queue").bytes, "short");
+    }
+}
+
 static void declare_delayed(const char *name, const char *queue)
 {
     amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = amqp_text_of(name),
@@ -297,6 +318,7 @@ int main(void)
         TEST(test_ttl_of_zero_delivers_immediately_or_expires),
         TEST(test_expiry_is_precise_and_dead_letter_has_history),
         TEST(test_retry_loop_counts_deaths_also_after_republishing),
+        TEST(test_first_death_that_publisher_claims_is_replaced_for_consumers_and_bindings),
         TEST(test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it),
         TEST(test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space),
         TEST(test_message_published_again_with_its_history_is_no_cycle),
