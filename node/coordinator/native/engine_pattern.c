@@ -9,10 +9,13 @@
 
 struct pattern {
     char *text;
-    size_t checked_count; /* Number of topics checked so far. */
-    uint64_t *matches;    /* Bitmap with one bit per topic. */
+    size_t checked_count;   /* Number of topics checked so far. */
+    uint64_t *matches;      /* Bitmap with one bit per topic. */
+    struct bytes undecided; /* The indexes, as size_t, of the topics with REGEX_UNDECIDED. */
     bool is_needed;
-    bool is_too_complex; /* True if this node cannot compile the regular expression. */
+    /* True if this node cannot compile the regular expression, or a member may describe an undecided topic.
+     */
+    bool is_too_complex;
     UT_hash_handle hh;
 };
 
@@ -62,6 +65,7 @@ static void destroy(struct pattern **table, struct pattern *p)
     HASH_DEL(*table, p);
     free(p->text);
     free(p->matches);
+    bytes_close(&p->undecided);
     free(p);
 }
 
@@ -82,13 +86,41 @@ static bool check_topics(const struct engine *e, struct pattern *p, struct topic
     while (p->checked_count < topics->count) {
         size_t i = p->checked_count++;
         const struct engine_topic *topic = &topics->items[i];
-        bool matches = !topic->internal && (regex != NULL ? topic_regex_matches(regex, topic->name)
-                                                          : topic_pattern_matches(p->text, topic->name));
-        p->matches[i / 64] |= (uint64_t)matches << i % 64;
+        enum regex_result result = REGEX_DIFFERS;
+        if (!topic->internal && regex != NULL)
+            result = topic_regex_match(regex, topic->name);
+        else if (!topic->internal && topic_pattern_matches(p->text, topic->name))
+            result = REGEX_MATCHES;
+        if (result == REGEX_UNDECIDED)
+            bytes_append(&p->undecided, &i, sizeof i);
+        p->matches[i / 64] |= (uint64_t)(result == REGEX_MATCHES) << i % 64;
         if (p->checked_count % topics_per_yield_check == 0 && e->effects.should_yield(e->data))
             return false;
     }
     return true;
+}
+
+/* Returns like check_topics. */
+static bool check_regex(const struct engine *e, struct pattern *p, const struct engine_topics *topics)
+{
+    if (p->checked_count == topics->count || p->is_too_complex)
+        return true;
+    struct topic_regex *regex = topic_regex_create(p->text, NULL);
+    p->is_too_complex = regex == NULL; /* A node with other limits accepted the expression. */
+    bool is_complete = p->is_too_complex || check_topics(e, p, regex, topics);
+    topic_regex_destroy(regex);
+    return is_complete;
+}
+
+static bool may_describe_undecided(const struct pattern *p, const Flotilla__MemberValue *member,
+                                   const struct engine_topics *topics)
+{
+    const size_t *indexes = (const size_t *)p->undecided.data;
+    for (size_t i = 0; i < p->undecided.size / sizeof *indexes; i++)
+        if (topics->may_describe_topic == NULL ||
+            topics->may_describe_topic(topics->data, member, topics->items[indexes[i]].name))
+            return true;
+    return false;
 }
 
 static bool match_topics(struct engine_group *g, const Flotilla__MemberValue *member,
@@ -102,13 +134,10 @@ static bool match_topics(struct engine_group *g, const Flotilla__MemberValue *me
     p->is_needed = true;
     if (syntax_of(member) == PATTERN_GLOB)
         return check_topics(g->engine, p, NULL, topics);
-    if (p->checked_count == topics->count || p->is_too_complex)
-        return true;
-    struct topic_regex *regex = topic_regex_create(p->text, NULL);
-    p->is_too_complex = regex == NULL; /* A node with other limits accepted the expression. */
-    bool is_complete = p->is_too_complex || check_topics(g->engine, p, regex, topics);
-    topic_regex_destroy(regex);
-    return is_complete;
+    if (!check_regex(g->engine, p, topics))
+        return false;
+    p->is_too_complex = p->is_too_complex || may_describe_undecided(p, member, topics);
+    return true;
 }
 
 static void destroy_unneeded(struct pattern **table)

@@ -12,6 +12,7 @@
  * added ones after its application has unsubscribed. */
 #include "node/base/assert.h"
 #include "node/coordinator/native/engine_internal.h"
+#include "node/coordinator/native/topic_regex.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -153,8 +154,7 @@ static void respond_to_member(struct member_session *s, const struct consumer_me
     ASSERT(s->group->transition == NULL); /* It could give the partitions to another member. */
 
     if (pattern_is_too_complex(pattern_find(s->group, m->value))) {
-        e->effects.polled(e->data, poll, ERR_INVALID_PATTERN,
-                          "the regular expression is too complex to match; use fewer alternatives");
+        e->effects.polled(e->data, poll, ERR_INVALID_PATTERN, REGEX_UNDECIDED_MESSAGE);
     } else if (m->share.epoch > INT32_MAX) {
         e->effects.polled(e->data, poll, ERR_INVALID_GROUP,
                           "the group's epoch exceeds the 32 bits of Kafka's protocol; use a new group");

@@ -169,16 +169,20 @@ void topic_regex_destroy(struct topic_regex *r)
     free(r);
 }
 
-bool topic_regex_matches(struct topic_regex *r, const char *name)
+enum regex_result topic_regex_match(struct topic_regex *r, const char *name)
 {
     const size_t size = strlen(name);
-    const int status = run(r, name);
-    if (status != PCRE2_ERROR_DFA_WSSIZE) /* The first match that the matcher reports is the longest. */
-        return status >= 0 && pcre2_get_ovector_pointer(r->match)[1] == size;
-    /* Many states mean many ways to match, of which backtracking usually finds one quickly. */
-    (void)pcre2_set_match_limit(r->backtracking_limits, (uint32_t)size * STEPS_PER_CHARACTER);
-    return pcre2_match(r->code, (PCRE2_SPTR)name, size, 0, PCRE2_ENDANCHORED, r->match,
-                       r->backtracking_limits) >= 0;
+    int status = run(r, name);
+    if (status == PCRE2_ERROR_DFA_WSSIZE) {
+        /* Many states mean many ways to match, of which backtracking usually finds one quickly. */
+        (void)pcre2_set_match_limit(r->backtracking_limits, (uint32_t)size * STEPS_PER_CHARACTER);
+        status = pcre2_match(r->code, (PCRE2_SPTR)name, size, 0, PCRE2_ENDANCHORED, r->match,
+                             r->backtracking_limits);
+    }
+    if (status < 0)
+        return status == PCRE2_ERROR_NOMATCH ? REGEX_DIFFERS : REGEX_UNDECIDED;
+    /* The first match that the DFA matcher reports is the longest. */
+    return pcre2_get_ovector_pointer(r->match)[1] == size ? REGEX_MATCHES : REGEX_DIFFERS;
 }
 
 uint64_t topic_regex_cost(const struct topic_regex *r, const char *name)

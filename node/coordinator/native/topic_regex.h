@@ -20,9 +20,17 @@ struct topic_regex;
 struct topic_regex *topic_regex_create(const char *text, struct error *error);
 void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
 
-/* Returns false also if the name exceeds both limits. That is not an error of the expression,
- * because any user who may create a topic can choose such a name. */
-bool topic_regex_matches(struct topic_regex *r, const char *name);
+enum regex_result {
+    REGEX_DIFFERS,
+    REGEX_MATCHES,
+    /* The name exceeds both limits. The client must get an error, unless it may not see the name: any user
+     * who may create a topic can choose such a one. */
+    REGEX_UNDECIDED,
+};
+#define REGEX_UNDECIDED_MESSAGE                                                                              \
+    "the regular expression is too complex to match; use fewer alternatives and repetitions"
+
+enum regex_result topic_regex_match(struct topic_regex *r, const char *name);
 /* Estimates the nanoseconds that the match takes at most. */
 uint64_t topic_regex_cost(const struct topic_regex *r, const char *name);
 

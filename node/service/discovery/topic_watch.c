@@ -179,7 +179,12 @@ static void run_round(struct pace *pace)
         const char *text = w->owner.translate(w->owner.data, name);
         if (!charge(w) || !pace_spend(s->env, pace, topic_regex_cost(w->regex, text), run_round))
             return;
-        if (topic_regex_matches(w->regex, text))
+        const enum regex_result result = topic_regex_match(w->regex, text);
+        if (result == REGEX_UNDECIDED) {
+            w->owner.failed(w->owner.data, REGEX_UNDECIDED_MESSAGE);
+            return;
+        }
+        if (result == REGEX_MATCHES)
             add_match(w, name);
         w->position += strlen(name) + 1;
     }

@@ -37,7 +37,8 @@ struct pattern_watch_owner {
     const char *(*translate)(void *data, const char *topic);
     /* Reports that the first list is complete, and later that it may have changed. */
     void (*changed)(void *data);
-    /* Reports that the names exceed the user's share of client state. The owner must close the watch. */
+    /* Reports that the names exceed the user's share of client state, or that the pattern is too complex for
+     * one of them. The owner must close the watch. */
     void (*failed)(void *data, const char *message);
 };
 

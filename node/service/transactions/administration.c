@@ -138,7 +138,9 @@ static void match_ids(struct pace *pace)
         const struct transaction_view *view = &views[m->next];
         if (!pace_spend(m->env, pace, topic_regex_cost(m->regex, view->transactional_id), match_ids))
             return;
-        if (topic_regex_matches(m->regex, view->transactional_id))
+        const enum regex_result result = topic_regex_match(m->regex, view->transactional_id);
+        m->search->is_incomplete |= result == REGEX_UNDECIDED;
+        if (result == REGEX_MATCHES)
             m->search->each(m->search->data, view);
     }
     m->search->done(m->search->data);
@@ -154,6 +156,7 @@ int transaction_search_open(const struct session *session, struct transaction_se
                                       .pace.owner = turn_owner_of(session->account),
                                       .regex = topic_regex_create(pattern, NULL)};
     search->held_bytes = 0;
+    search->is_incomplete = false;
     int status = m->regex != NULL ? transactions_each(session, copy_view, m) : ERR_INVALID_ARGUMENT;
     if (status != 0)
         matcher_destroy(m);

@@ -312,20 +312,34 @@ static void test_regex_with_too_many_states_fails_heartbeat(void **state)
     assert_int_equal(polling_call(a, POLL_LEAVE), 0);
 }
 
-static void test_regex_skips_only_the_topic_whose_name_needs_too_many_states(void **state)
+static void subscribe_and_add_undecidable_topic(struct world *w)
 {
-    struct world *w = *state;
-    char name[250] = {0};
+    static char name[250]; /* The world keeps the pointer. */
     memset(name, 'a', sizeof(name) - 1);
     name[0] = 's'; /* An optimized matcher would skip a name that lacks this letter. */
-    a->topic = NULL;
-    a->regex = ".*\\w+.*\\w+.*\\w+s";
-    polling_settle(a, 1);
-    assert_int_equal(a->reading.count, 12);
-    world_add_topic(w, name, 1);
     world_add_topic(w, "returns", 4);
+    a->topic = NULL;
+    a->regex = ".*\\w+.*\\w+.*\\w+s|sa*";
     polling_settle(a, 1);
-    assert_int_equal(a->reading.count, 16);
+    world_add_topic(w, name, 1);
+    world_run(w);
+}
+
+static void test_regex_that_cannot_decide_a_name_fails_heartbeat(void **state)
+{
+    subscribe_and_add_undecidable_topic(*state);
+    assert_int_equal(polling_call(a, a->epoch), ERR_INVALID_PATTERN);
+    assert_int_equal(polling_call(a, POLL_LEAVE), 0);
+    assert_int_equal(polling_call(a, POLL_JOIN), ERR_INVALID_PATTERN);
+}
+
+static void test_regex_ignores_undecided_name_that_member_may_not_describe(void **state)
+{
+    struct world *w = *state;
+    w->may_describe_topic = may_describe_returns;
+    subscribe_and_add_undecidable_topic(w);
+    assert_int_equal(polling_call(a, a->epoch), 0);
+    assert_int_equal(a->reading.count, 4);
 }
 
 static void test_native_and_polling_members_share_group(void **state)
@@ -374,7 +388,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_regex_selects_later_topics_but_not_internal_ones, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_regex_with_too_many_states_fails_heartbeat, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_skips_only_the_topic_whose_name_needs_too_many_states,
+        cmocka_unit_test_setup_teardown(test_regex_that_cannot_decide_a_name_fails_heartbeat, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_regex_ignores_undecided_name_that_member_may_not_describe,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_and_polling_members_share_group, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_regex_selects_only_topics_that_member_may_describe, set_up,

@@ -8,15 +8,22 @@
 
 #include <cmocka.h>
 
-static bool match(const char *text, const char *name)
+static enum regex_result result_of(const char *text, const char *name)
 {
     struct error invalid;
     struct topic_regex *r = topic_regex_create(text, &invalid);
     if (r == NULL)
         fail_msg("%s: %s", text, invalid.message);
-    bool result = topic_regex_matches(r, name);
+    enum regex_result result = topic_regex_match(r, name);
     topic_regex_destroy(r);
     return result;
+}
+
+static bool match(const char *text, const char *name)
+{
+    const enum regex_result result = result_of(text, name);
+    assert_int_not_equal(result, REGEX_UNDECIDED);
+    return result == REGEX_MATCHES;
 }
 
 static void assert_invalid(const char *text)
@@ -91,7 +98,7 @@ static void test_regex_matches_a_name_that_needs_more_states_than_the_limit(void
     for (size_t i = 0; i < 249; i++)
         name[i] = i % 2 == 0 ? 'a' : '.';
     assert_true(match(".+\\..+\\..+\\..+\\..+\\..+\\..+", name));
-    assert_false(match(".+\\..+\\..+\\..+\\..+\\..+\\..+b", name));
+    assert_int_equal(result_of(".+\\..+\\..+\\..+\\..+\\..+\\..+b", name), REGEX_UNDECIDED);
 }
 
 /* PCRE2 reads these as possessive groups, for which its matcher calls itself at each character. */

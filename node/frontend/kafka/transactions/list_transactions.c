@@ -71,6 +71,8 @@ static void respond(void *data)
 {
     struct listing *l = data;
     struct request *r = l->request;
+    if (l->search.is_incomplete)
+        l->response.error_code = KAFKA_ERR_INVALID_REGULAR_EXPRESSION;
     const size_t count = l->response.error_code == KAFKA_ERR_NONE
                              ? l->found.size / sizeof(*l->response.transaction_states.items)
                              : 0;

@@ -295,6 +295,16 @@ static void test_costly_pattern_is_matched_in_turns(void **state)
                     3 * PACE_ITERATION_COST);
 }
 
+static void test_pattern_that_cannot_decide_an_id_fails_the_list(void **state)
+{
+    (void)state;
+    assert_int_equal(
+        ERROR_OF(INIT_PRODUCER_ID, 5, "transactional_id=s%0248d transaction_timeout_ms=%d", 0, TIMEOUT_MS),
+        0);
+    assert_int_equal(ERROR_OF(LIST_TRANSACTIONS, 2, "transactional_id_pattern=.*.+.*.+.*.+s|s0*"),
+                     KAFKA_ERR_INVALID_REGULAR_EXPRESSION);
+}
+
 static void test_tools_show_open_transaction(void **state)
 {
     (void)state;
@@ -362,6 +372,7 @@ int main(void)
         TEST(test_offsets_of_polling_member_with_earlier_epoch_need_ownership),
         TEST(test_deleted_offset_stays_deleted_after_commit),
         TEST(test_costly_pattern_is_matched_in_turns),
+        TEST(test_pattern_that_cannot_decide_an_id_fails_the_list),
         TEST(test_tools_show_open_transaction),
         TEST(test_operator_can_force_only_an_abort),
     };

@@ -147,6 +147,14 @@ static void test_watcher_gets_the_changes_of_matching_topics(void **state)
     expect_silence(b);
 }
 
+static void test_watch_fails_if_its_pattern_cannot_decide_a_name(void **state)
+{
+    char name[201] = {0};
+    (void)state;
+    set_partitions(memset(name, 'a', sizeof name - 1), 1);
+    assert_non_null(watch(0, ".*.+.*.+.*.+.*.+z|.*/a*")->error);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +164,7 @@ int main(void)
         TEST(test_initial_subscription_of_a_producer_keeps_its_partition),
         TEST(test_growth_from_one_partition_ends_the_clients_and_keeps_the_messages),
         TEST(test_watcher_gets_the_changes_of_matching_topics),
+        TEST(test_watch_fails_if_its_pattern_cannot_decide_a_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
