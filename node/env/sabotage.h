@@ -69,6 +69,9 @@
     X(SPANS_NOT_RETRIED, "spans are dropped at a temporary error of the collector")                          \
     X(PLAN_KEPT, "a queue's leader keeps its uncommitted plan for its next term")                            \
     X(TIED_ENTRY_ALONE, "a tied state entry is applied without its batch")                                   \
+    X(WAIT_RESAMPLED, "a redelivery gives a sample of the waiting time")                                     \
+    X(WAIT_UNSAMPLED, "only the first message of a lease gives a sample of the waiting time")                \
+    X(HANDLING_MISTIMED, "a handling time begins at the delivery of a neighbouring message")                 \
     X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
@@ -124,6 +127,11 @@
     X(ASSIGNED_WHILE_REVOKING, "a Kafka member gets partitions before it has released others")               \
     X(CONVERSION_DROPS_OWNERS, "a classic group converts without the owners of its partitions")              \
     X(OFFSET_RECORD_HIDDEN, "Kafka readers of __consumer_offsets miss the commits of partition 0")           \
+    X(OLD_MESSAGE_EARLY, "the alert on an old message fires at half the age")                                \
+    X(OLD_MESSAGE_IGNORED, "the alert on an old message needs a ready message")                              \
+    X(OLD_MESSAGE_KEPT, "the alert on an old message stays after the message has gone")                      \
+    X(BACKLOG_PARTIAL, "the alert on a backlog counts only the partitions of one leader")                    \
+    X(BACKLOG_OVERCOUNTED, "the alert on a backlog counts the partitions of its leader twice")               \
     X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
     X(AUDIT_NOT_RETRIED, "audit events that a destination has not taken count as written")                   \
     X(AUDIT_REPEATED, "a batch for __audit gets a new idempotency key when it is retried")                   \

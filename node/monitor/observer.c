@@ -6,6 +6,7 @@
 #include "node/consensus/recovery_set_aside.h"
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/monitor/stopped_routes.h"
 #include "node/partition/extension.h"
@@ -97,7 +98,17 @@ static void unwatch(struct observer *o, struct watched *w)
     free(w);
 }
 
-static unsigned faults_of(const struct queue_meta *q, const struct queue_figures *f, uint64_t now_ms)
+/* The oldest message of the queue is the oldest of one partition, so the leaders need no total. */
+static bool has_old_message(const struct env *env, const struct queue_figures *f)
+{
+    const uint64_t minute_ms = env_sabotaged(env, SABOTAGE_OLD_MESSAGE_EARLY) ? 30000 : 60000;
+    if (f->ready == 0 && env_sabotaged(env, SABOTAGE_OLD_MESSAGE_IGNORED))
+        return false;
+    return !f->is_dead_letter_queue && f->oldest_age_ms > OLD_MESSAGE_MINUTES * minute_ms;
+}
+
+static unsigned faults_of(const struct env *env, const struct queue_meta *q, const struct queue_figures *f,
+                          uint64_t now_ms)
 {
     unsigned faults = 0;
     if (f->dead_letter_ms != 0 && now_ms - f->dead_letter_ms < DEAD_LETTER_WINDOW_MS)
@@ -108,8 +119,7 @@ static unsigned faults_of(const struct queue_meta *q, const struct queue_figures
         faults |= FAULT_BREAKER;
     if (f->is_state_full)
         faults |= FAULT_STATE_FULL;
-    /* The oldest message of the queue is the oldest of one partition, so the leaders need no total. */
-    if (!f->is_dead_letter_queue && f->oldest_age_ms > OLD_MESSAGE_MINUTES * UINT64_C(60000))
+    if (has_old_message(env, f))
         faults |= FAULT_OLD_MESSAGE;
     return faults;
 }
@@ -120,7 +130,7 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
 {
     struct observer *o = data;
     uint64_t backlog = f->is_dead_letter_queue ? 0 : f->ready + f->in_flight;
-    unsigned faults = faults_of(q, f, env_now_ms(o->service->env));
+    unsigned faults = faults_of(o->service->env, q, f, env_now_ms(o->service->env));
     /* A transient queue ends with its node, so the cluster's total does not wait for it. */
     o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
     o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
@@ -154,7 +164,10 @@ static void use_total(const struct observer *o, struct watched *w)
         return;
     }
     w->unknown_totals = 0;
-    w->backlog = (uint64_t)total;
+    if (env_sabotaged(o->service->env, SABOTAGE_BACKLOG_OVERCOUNTED))
+        total += (double)w->backlog;
+    if (!env_sabotaged(o->service->env, SABOTAGE_BACKLOG_PARTIAL))
+        w->backlog = (uint64_t)total;
 }
 
 static void count_group(void *data, const char *group, int64_t lag)
@@ -175,7 +188,7 @@ static void sample_backlogs(struct observer *o)
     for (w = o->watched; w != NULL; w = w->hh.next) {
         w->backlog = w->spread_queue_id = 0;
         w->is_unknown = false;
-        w->faults = 0;
+        w->faults &= env_sabotaged(o->service->env, SABOTAGE_OLD_MESSAGE_KEPT) ? FAULT_OLD_MESSAGE : 0u;
     }
     queue_runtime_each_figures(o->service->queue_runtime, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);

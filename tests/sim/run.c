@@ -18,6 +18,7 @@
 #include "tests/sim/progress/group_trial.h"
 #include "tests/sim/progress/mistake_trial.h"
 #include "tests/sim/protocols/protocol_workload.h"
+#include "tests/sim/queues/alert_trial.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/removals/removal_workload.h"
@@ -166,10 +167,20 @@ void run_close(struct run *r)
 
 void run_seed(const struct run_options *options, struct run_result *result)
 {
-    static void (*const phases[])(struct run * r) = {
-        run_start,           run_fault_phase, run_settle, remote_convert_compacted, backup_check_archive,
-        backup_check_repair, try_scheduler,   try_groups, run_audit_events,         loss_trial_run,
-        mistake_trial_run,   lose_majority,   NULL};
+    static void (*const phases[])(struct run * r) = {run_start,
+                                                     run_fault_phase,
+                                                     run_settle,
+                                                     remote_convert_compacted,
+                                                     backup_check_archive,
+                                                     backup_check_repair,
+                                                     try_scheduler,
+                                                     try_groups,
+                                                     run_audit_events,
+                                                     loss_trial_run,
+                                                     mistake_trial_run,
+                                                     alert_trial_run,
+                                                     lose_majority,
+                                                     NULL};
     struct run_options chosen = *options;
     run_complete_options(&chosen);
     struct run *r = run_create(&chosen, &result->counters);

@@ -235,13 +235,17 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
         lease.sequence_base = stats_delivered(q) + 1 - (uint64_t)lease.first;
 
     limit = min_u64(run->record.facts.ends_key ? 1 : limit, min_u64(allowance(q), pending_allowance(q, run)));
+    const struct env *env = q->leader->log->env;
+    bool is_first_delivery = lease.deliveries == 1 || env_sabotaged(env, SABOTAGE_WAIT_RESAMPLED);
+    const bool samples_once = env_sabotaged(env, SABOTAGE_WAIT_UNSAMPLED);
     do {
         output_add_record(delivery, &run->record, &lease);
         credit->messages--;
         credit->bytes -= (int64_t)run->record.encoded.size;
         replay_note_lease(q, run);
-        if (lease.deliveries == 1)
+        if (is_first_delivery)
             timings_note_first_delivery(q, &run->record.facts);
+        is_first_delivery &= !samples_once;
         run_add(q, run);
     } while (range_count(&run->range) < limit && credit_is_left(credit) && !output_is_full(delivery) &&
              run_find_more(q, run) && !backlog_is_stale(q, &run->record) && replay_allows(q, run) &&

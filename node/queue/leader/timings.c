@@ -1,4 +1,5 @@
 #include "node/queue/leader/timings.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/timer.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -141,6 +142,9 @@ void timings_note_lease(struct served_queue *q, const struct range *lease)
         t->newest->leased |= 1u << offset % BLOCK_MESSAGES;
         t->newest->delivered_ms[offset % BLOCK_MESSAGES] = now_ms;
     }
+    if (env_sabotaged(q->leader->log->env, SABOTAGE_HANDLING_MISTIMED))
+        for (unsigned i = 0; i < BLOCK_MESSAGES; i++)
+            t->newest->delivered_ms[i] = now_ms;
 }
 
 /* Returns the first open offset from `offset` on. A removal can span millions of offsets without a lease. */

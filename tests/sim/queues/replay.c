@@ -254,13 +254,18 @@ static bool is_committed(const struct queue_model *q, int64_t end)
 static void change_fates(struct queue_model *q, const struct operation *op)
 {
     if (op->type == OPERATION_PUT && is_committed(q, op->range.end)) {
-        for (int64_t offset = op->range.first; offset < op->range.end; offset = replay_next(q->log, offset))
+        for (int64_t offset = op->range.first; offset < op->range.end; offset = replay_next(q->log, offset)) {
+            times_note_put(q, offset, &op->range);
             fates_open(q, offset, &op->range);
+        }
     } else if (op->type == OPERATION_EDIT && is_committed(q, op->range.end)) {
         fates_edit(q, &op->range);
     } else if (op->type == OPERATION_SETTLE && is_committed(q, op->settle.end)) {
-        for (int64_t offset = op->settle.first; offset < op->settle.end; offset = replay_next(q->log, offset))
+        for (int64_t offset = op->settle.first; offset < op->settle.end;
+             offset = replay_next(q->log, offset)) {
+            times_note_end(q, offset, (enum queue_total)op->settle.total);
             fates_settle(q, offset, (enum queue_total)op->settle.total);
+        }
     } else if (op->type == OPERATION_RELOCATION && is_committed(q, op->relocation.end)) {
         if (needs_record_below(q, op->relocation.end))
             replay_fail(q, replay_oldest_record(q), "is voided by a relocation without a copy");

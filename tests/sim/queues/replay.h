@@ -19,6 +19,7 @@
 #define SIM_QUEUES_REPLAY_H
 
 #include "node/queue/table/table.h"
+#include "proto/queue/timings.h"
 #include "tests/sim/queues/holders.h"
 #include "tests/sim/queues/messages.h"
 
@@ -40,6 +41,10 @@ struct record_model {
 /* The values in between are those of enum message_state. */
 enum { FATE_BACKLOG = 0, FATE_SETTLED = MESSAGE_MOVING + 1 };
 
+struct time_bounds {
+    int64_t earliest_ms, latest_ms;
+};
+
 /* One record in one queue. */
 struct copy {
     int fate;
@@ -50,6 +55,8 @@ struct copy {
     uint64_t relocated_at; /* The index at which it was carried out of the backlog, or 0. */
     uint64_t turn;         /* Of a ready message: the queue's `returns` after its return, or 0. */
     struct move_facts move;
+    uint64_t leased_term; /* The term in which its latest lease began. */
+    struct time_bounds leased;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
     uint64_t received; /* A bit for each of the first delivery numbers that an application has seen. */
@@ -94,6 +101,9 @@ struct queue_model {
         int64_t timestamp_ms; /* Of the last record that it has leased from the backlog, or 0. */
         uint64_t leased_ns;   /* The earliest time at which it can have done so. */
     } pace;
+    struct expected_times {
+        uint64_t term, count, min_sum_ms, max_sum_ms;
+    } times[QUEUE_TIMINGS]; /* Private to times.c. */
 };
 
 struct log_model {
@@ -118,6 +128,8 @@ struct log_model {
     struct sorted_set queues; /* struct queue_model, by queue id. */
     struct holder_models holders;
     struct bytes digests; /* For taps.c: an array of uint32_t. */
+    /* What the newest leader has read since `rest_ns`: its clock, and a record's time minus its timestamp. */
+    struct time_bounds since_rest, shifts;
 
     uint64_t term;        /* Of the newest leader. */
     uint64_t rest_ns;     /* When a leader last had no uncommitted operation. */
@@ -225,6 +237,16 @@ bool spans_write_traceparent(const struct tracked_message *m, char text[SPANS_TR
 void spans_note_event(struct queue_model *q, int64_t offset, const struct message_event *e);
 void spans_note_calm(struct queue_verifier *v); /* Reports that the faults have ended. */
 bool spans_are_complete(struct queue_verifier *v, char *why, size_t why_size);
+
+/* ---- times.c ---- */
+
+void times_reset_bounds(struct log_model *log);
+void times_widen(struct time_bounds *bounds, int64_t ms);
+/* These two must precede the change of the message's fate. */
+void times_note_put(struct queue_model *q, int64_t offset, const struct range *range);
+void times_note_end(struct queue_model *q, int64_t offset, enum queue_total cause);
+/* Checks the samples of the newest leader, which must be at rest. `timings` may be NULL. */
+void times_check(struct queue_model *q, const struct queue_timings *timings);
 
 /* ---- totals.c ---- */
 

@@ -218,6 +218,7 @@ static void on_leading(void *data, bool leads, uint64_t term)
     t->term = leads ? term : 0;
     if (leads && term > t->model->term) {
         t->model->term = term;
+        times_reset_bounds(t->model);
         holders_model_detach(&t->model->holders, t->runtime->verifier, 0);
     }
     t->listener->leading(t->engine, leads, term);
@@ -331,7 +332,18 @@ static int64_t op_time_ms(const struct queue_log *log)
     int64_t now_ms = t->log_ops->time_ms(log);
     if (now_ms > t->model->latest_ms)
         t->model->latest_ms = now_ms;
+    if (is_newest_leader(t))
+        times_widen(&t->model->since_rest, now_ms);
     return now_ms;
+}
+
+static int64_t op_time_of(const struct queue_log *log, int64_t timestamp_ms)
+{
+    const struct log_tap *t = log->listener_data;
+    const int64_t time_ms = t->log_ops->time_of(log, timestamp_ms);
+    if (is_newest_leader(t))
+        times_widen(&t->model->shifts, time_ms - timestamp_ms);
+    return time_ms;
 }
 
 /* ---- frames ---- */
@@ -446,6 +458,7 @@ static void tap_engine(void *data, struct running_engine *e)
     t->ops.propose = op_propose;
     t->ops.start_offset = op_start_offset;
     t->ops.time_ms = op_time_ms;
+    t->ops.time_of = op_time_of;
     log->ops = &t->ops;
     log->listener = &listener;
     log->listener_data = t;
@@ -524,6 +537,15 @@ static void check_changes(struct runtime_tap *h)
         VERIFIER_FAIL(h->verifier, "node %u miscounts its %zu replicas", r.node_id, r.replicas);
 }
 
+static void compare_times(const struct log_tap *t)
+{
+    for (size_t i = 0; i < t->model->queues.count; i++) {
+        struct queue_model *q = t->model->queues.items[i];
+        times_check(q, queue_engine_timings(t->engine, q->definition->id));
+    }
+    times_reset_bounds(t->model);
+}
+
 void taps_check_node(const struct sim_node *n)
 {
     if (n->node->service.queue_runtime->probe.data != NULL)
@@ -535,7 +557,9 @@ void taps_check_node(const struct sim_node *n)
             continue;
         op_start_offset(t->log);
         op_time_ms(t->log);
-        if (is_newest_leader(t) && queue_engine_probe(t->engine).is_at_rest)
+        if (is_newest_leader(t) && queue_engine_probe(t->engine).is_at_rest) {
             note_rest(t);
+            compare_times(t);
+        }
     }
 }

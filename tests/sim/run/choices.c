@@ -293,6 +293,16 @@ bool run_has_trial(const struct run *r, enum trial_focus *focus)
            (r->cluster.small_thresholds >> THRESHOLD_OPEN_MESSAGES & 1) == 0;
 }
 
+/* Returns true if the run ends with the trial of the queues' alerts. It lasts two minutes, so few do. */
+bool run_has_alert_trial(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    enum trial_focus focus;
+    if (!is_mixed(o))
+        return is_between(o->sabotage, SABOTAGE_OLD_MESSAGE_EARLY, SABOTAGE_BACKLOG_OVERCOUNTED);
+    return o->seed % 29 == 27 && run_has_trial(r, &focus);
+}
+
 /* Returns true if the run ends with a trial of consumer groups. A third of those without a backup do, unless
  * a limit or a quota could delay their clients. */
 bool run_has_group_trial(const struct run_options *o)
