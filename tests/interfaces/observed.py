@@ -72,7 +72,8 @@ def use_features(c):
 def metrics():
     """Scrapes a cluster until it has exported every metric that the sources name."""
     named = set(re.findall(r'"(flotilla_\w+)"', source("node/**/*.c"))) - {"flotilla_warnings"}  # That is a field of JSON.
-    options = "oauth-issuer=unreachable", "oauth-audience=flotilla", "oauth-jwks-url=http://127.0.0.1:1/keys", "offsets-partitions=1"
+    options = ("oauth-issuer=unreachable", "oauth-audience=flotilla", "oauth-jwks-url=http://127.0.0.1:1/keys", "offsets-partitions=1",
+               "otlp-endpoint=http://127.0.0.1:1")
     with tempfile.TemporaryDirectory() as directory, cluster("--nodes=2", "--cores=2", "--secure", f"--archive={directory}/a", STABLE_LEADERS,
                                                              *(f"--node-option=--{option}" for option in options)) as c:
         use_features(c)

@@ -47,6 +47,15 @@ static const char *deliveries_text(char out[TEXT_SIZE], int64_t count)
     return count > 0 ? out : "";
 }
 
+/* The events of a message are often less than a second apart. */
+static const char *time_text(char out[DISPLAY_TEXT_SIZE], int64_t ms)
+{
+    if (ms < 1000 || ms >= 60000)
+        return display_age(out, ms);
+    snprintf(out, DISPLAY_TEXT_SIZE, "%d.%ds", (int)(ms / 1000), (int)(ms / 100 % 10));
+    return out;
+}
+
 /* Appends a member of the event with its prefix, if it is present. */
 static void append_member(char text[TEXT_SIZE], const char *prefix, const char *value)
 {
@@ -76,12 +85,12 @@ static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms
     append_member(text, " at ", cli_member_text(e, "address"));
     append_member(text, ": ", cli_member_text(e, "error"));
     if (cli_member(e, "until_ms") != NULL)
-        append_member(text, " for ", display_age(age, cli_member_integer(e, "until_ms") - time_ms));
+        append_member(text, " for ", time_text(age, cli_member_integer(e, "until_ms") - time_ms));
 
     /* The first time may be that of a producer's clock, which can be ahead. */
     const uint64_t elapsed_ms = time_ms > first_ms ? (uint64_t)time_ms - (uint64_t)first_ms : 0;
     cli_table_cell(table, "%s%s", time_ms != 0 ? "+" : "",
-                   time_ms != 0 ? display_age(age, (int64_t)elapsed_ms) : "");
+                   time_ms != 0 ? time_text(age, (int64_t)elapsed_ms) : "");
     for (unsigned i = 2; i < COLUMNS; i++)
         cli_table_cell(table, "%s", "");
     cli_table_cell(table, "    %s", text);
@@ -141,7 +150,7 @@ static void add_message(struct cli_table *table, const json_t *m, int64_t first_
     size_t i;
     /* Producers choose the timestamps, so a signed difference could overflow. */
     uint64_t elapsed_ms = (uint64_t)cli_member_integer(m, "timestamp_ms") - (uint64_t)first_ms;
-    cli_table_cell(table, "+%s", display_age(age, (int64_t)elapsed_ms));
+    cli_table_cell(table, "+%s", time_text(age, (int64_t)elapsed_ms));
     cli_table_cell(table, "%s", readable(cli_member_text(m, "event")));
     cli_table_cell(table, "%s %s", cli_member_text(m, "kind"), scoped_name(name, m));
     cli_table_cell(table, "%s", display_item_id(id, m));

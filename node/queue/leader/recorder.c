@@ -29,10 +29,11 @@ static void add(struct served_queue *q, struct message_event *e)
     plan_add_event(&q->leader->plan, q->id, &q->leader->event);
 }
 
+/* The rest of a range would get no further events. */
 static void add_for_range(struct served_queue *q, const struct range *r, struct message_event *e)
 {
     e->first = r->first;
-    e->end = r->end;
+    e->end = min_i64(r->end, q->recorder.traced_end);
     e->deliveries = r->deliveries;
     add(q, e);
 }
@@ -275,7 +276,7 @@ static void note_state(struct served_queue *q, const struct range *r)
 void recorder_note_operation(struct served_queue *q, const struct operation *op)
 {
     if (op->type == OPERATION_PUT && op->range.reopened_ms != 0)
-        recorder_note_unread(q, op->range.first);
+        recorder_note_unread(q, op->range.end - 1);
     if (op->type == OPERATION_PUT && op->range.state != MESSAGE_LEASED && may_have_id(q, op->range.first)) {
         note_state(q, &op->range);
     } else if (op->type == OPERATION_SETTLE && may_have_id(q, op->settle.first)) {

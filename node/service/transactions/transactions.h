@@ -100,7 +100,7 @@ struct transaction_search {
     void (*done)(void *data); /* May free the search. */
     void *data;
     size_t held_bytes;                   /* A result of transaction_search_open. */
-    bool is_incomplete; /* Set before `done` if the pattern is too complex for an id. */
+    bool is_incomplete;                  /* Set before `done` if the pattern is too complex for an id. */
     struct transaction_matcher *matcher; /* Private. */
 };
 /* Copies the ids. Fails like transactions_each, or with ERR_INVALID_ARGUMENT if the pattern is invalid. */
