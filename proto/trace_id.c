@@ -34,8 +34,12 @@ enum trace_header trace_header_of(const char *name, size_t size)
     };
     char folded[NAME_SIZE_MAX] = {0};
     /* Every header of every replica's records passes here, and the last letter rules out most of them. */
-    if (size == 0 || size > sizeof(folded) || strchr("dDtT3-_.", name[size - 1]) == NULL)
+    static const bool ends_name[256] = {['d'] = true, ['D'] = true, ['t'] = true, ['T'] = true,
+                                        ['3'] = true, ['-'] = true, ['_'] = true, ['.'] = true};
+    if (size == 0 || size > sizeof(folded) || !ends_name[(unsigned char)name[size - 1]])
         return TRACE_HEADER_NONE;
+    if (size == strlen(HEADER_CORRELATION_ID) && memcmp(name, HEADER_CORRELATION_ID, size) == 0)
+        return TRACE_HEADER_CORRELATION_ID;
     for (size_t i = 0, n = 0; i < size; i++)
         if (name[i] != '-' && name[i] != '_' && name[i] != '.')
             folded[n++] = name[i] | ('a' - 'A');

@@ -79,14 +79,27 @@ bool message_event_has_id(const struct message_event *e, uint64_t hash)
     return false;
 }
 
-static void put_number(struct bytes *out, int64_t value)
+/* The numbers of an event are encoded on the stack, and then appended together. */
+struct number_list {
+    unsigned char data[11 * VARINT_MAX_SIZE];
+    size_t size;
+};
+
+static inline void put_number(struct number_list *list, int64_t value)
 {
-    varint_store(bytes_extend(out, varint_size(value)), value);
+    list->size = (size_t)(varint_store(list->data + list->size, value) - list->data);
 }
 
-static void put_sized(struct bytes *out, const void *data, size_t size)
+static void flush_numbers(struct number_list *list, struct bytes *out)
 {
-    put_number(out, (int64_t)size);
+    bytes_append(out, list->data, list->size);
+    list->size = 0;
+}
+
+static void put_sized(struct number_list *list, struct bytes *out, const void *data, size_t size)
+{
+    put_number(list, (int64_t)size);
+    flush_numbers(list, out);
     bytes_append(out, data, size);
 }
 
@@ -99,28 +112,31 @@ static struct event_text read_sized(struct reader *r)
 
 void message_event_encode(const struct message_event *e, struct bytes *out)
 {
+    struct number_list list;
     int64_t mask = 0;
+    list.size = 0;
 #define X(bit, field, type) mask |= (int64_t)(e->field != 0) << (bit);
     NUMBERS(X)
 #undef X
 #define X(bit, field) mask |= (int64_t)(e->field.size != 0) << (bit);
     TEXTS(X)
 #undef X
-    put_number(out, e->kind);
-    put_number(out, e->first);
-    put_number(out, e->end - e->first);
-    put_number(out, e->time_ms);
-    put_number(out, mask);
+    put_number(&list, e->kind);
+    put_number(&list, e->first);
+    put_number(&list, e->end - e->first);
+    put_number(&list, e->time_ms);
+    put_number(&list, mask);
 #define X(bit, field, type)                                                                                  \
     if (e->field != 0)                                                                                       \
-        put_number(out, e->field);
+        put_number(&list, e->field);
     NUMBERS(X)
 #undef X
 #define X(bit, field)                                                                                        \
     if (e->field.size != 0)                                                                                  \
-        put_sized(out, e->field.data, e->field.size);
+        put_sized(&list, out, e->field.data, e->field.size);
     TEXTS(X)
 #undef X
+    flush_numbers(&list, out);
 }
 
 enum message_event_kind message_event_kind_of(const void *data, size_t size)
@@ -154,11 +170,13 @@ bool message_event_decode(const void *data, size_t size, struct message_event *e
 
 void stored_event_encode(const struct stored_event *s, struct bytes *out)
 {
-    put_number(out, (int64_t)s->log_id);
-    put_number(out, (int64_t)s->queue_id);
-    put_number(out, (int64_t)s->index);
-    put_number(out, (int64_t)s->ordinal);
-    put_sized(out, s->data, s->size);
+    struct number_list list;
+    list.size = 0;
+    put_number(&list, (int64_t)s->log_id);
+    put_number(&list, (int64_t)s->queue_id);
+    put_number(&list, (int64_t)s->index);
+    put_number(&list, (int64_t)s->ordinal);
+    put_sized(&list, out, s->data, s->size);
 }
 
 bool stored_event_read(struct reader *r, struct stored_event *s, struct message_event *e)
