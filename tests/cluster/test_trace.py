@@ -102,6 +102,13 @@ def check_purge_changes_only_the_history_of_its_messages(c, nodes):
     assert [story(api, id)[0][2] for id in ("early", "paid", "unpaid")] == ["skipped", "acknowledged", "removed"]
     assert trace(api, "unpaid")[0]["queues"][0]["events"] == [{"type": "removed", "time_ms": ANY, "reason": "purge", "user": ANY}]
 
+    api("PUT", "/queues/later", {})
+    for id, delay_ms in ("waits", 3600000), ("soon", 1):
+        api("POST", "/queues/later/messages", {"value": "x", "delay_ms": delay_ms, "headers": {"correlation-id": id}})
+    api("POST", "/queues/later/settle", {"receipt": receive(api, "later")})
+    c.tool("queue", "purge", "later", "--yes")
+    assert [events(api, id) for id in ("waits", "soon")] == [["removed"], ["delivered", "acknowledged"]]
+
 
 def check_topic_shows_groups_and_attached_queues(c, nodes):
     api, id = nodes[1], "4bf92f3577b34da6a3ce929d0e0e4736"

@@ -175,7 +175,8 @@ static void print_time_line(const json_t *messages)
     size_t count = json_array_size(messages);
     if (count == 0) {
         puts("found no message with this id in a header such as correlation-id, message-id or traceparent.\n"
-             "A trace shows only what you may read, and the history of a deleted message expires.");
+             "A trace shows only what you may read, and the history of a deleted message expires.\n"
+             "A record that its topic has deleted before any queue has read it leaves no history.");
         return;
     }
     int64_t first_ms = cli_member_integer(json_array_get(messages, 0), "timestamp_ms");

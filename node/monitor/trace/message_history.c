@@ -90,7 +90,10 @@ static void add_deleted(struct findings *f, const struct session *session, const
         m->is_absent = true;
         findings_add_message(f, m);
     }
-    traced_log_add_queue(m, q, &(struct message_fate){MESSAGE_FATE_SETTLED, .level = e->event.level}, f);
+    traced_log_add_queue(m, q,
+                         &(struct message_fate){MESSAGE_FATE_SETTLED, .level = e->event.level,
+                                                .record_due_ms = e->event.due_ms},
+                         f);
 }
 
 void message_history_add_deleted(struct findings *f, const struct session *session,
@@ -241,10 +244,13 @@ static void add_event(struct story *s, const struct message_event *from)
     s->is_held = from->kind == MESSAGE_DELIVERED;
 }
 
-static bool concerns(const struct message_event *e, int64_t offset, uint32_t level)
+static bool concerns(const struct message_event *e, int64_t offset, const Flotilla__Trace__Queue *q)
 {
-    return e->first <= offset && offset < e->end &&
-           (e->kind != MESSAGE_BACKLOG_ENDED || (e->level <= level && level <= e->last_level));
+    if (offset < e->first || offset >= e->end)
+        return false;
+    return e->kind != MESSAGE_BACKLOG_ENDED ||
+           (e->level <= q->level && q->level <= e->last_level &&
+            (e->due_ms == 0 || (q->record_due_ms > e->due_ms && q->n_events == 0)));
 }
 
 static size_t first_of_queue(const struct found_event *all, size_t count, const struct stored_event *probe)
@@ -271,7 +277,7 @@ static size_t tell(struct story *s, const Flotilla__Trace__Message *m, const str
     s->is_held = false;
     s->end = NULL;
     for (; at < count && all[at].place.log_id == m->log_id && all[at].place.queue_id == q->id; at++)
-        if (concerns(&all[at].event, m->event_offset, q->level))
+        if (concerns(&all[at].event, m->event_offset, q))
             add_event(s, &all[at].event);
     if (strcmp(q->state, TRACE_UNKNOWN) == 0 && s->end != NULL) {
         q->state = (char *)s->end;

@@ -179,6 +179,7 @@ void traced_log_add_queue(Flotilla__Trace__Message *m, const struct queue_meta *
     to->due_ms = fate->due_ms;
     to->id = q->id;
     to->level = fate->level;
+    to->record_due_ms = fate->record_due_ms;
 }
 
 static void describe_queues(const struct traced_log *log, const struct record *record, struct findings *f,

@@ -10,10 +10,12 @@
     X(1, cause, uint32_t)                                                                                    \
     X(2, other_ms, int64_t)                                                                                  \
     X(3, level, uint8_t)                                                                                     \
-    X(4, last_level, uint8_t)
+    X(4, last_level, uint8_t)                                                                                \
+    X(5, due_ms, int64_t)
 #define TEXTS(X)                                                                                             \
-    X(5, ids)                                                                                                \
-    X(6, user) X(7, client) X(8, address) X(9, error) X(10, parent) X(11, message_id) X(12, correlation_id)
+    X(6, ids)                                                                                                \
+    X(7, user) X(8, client) X(9, address) X(10, error) X(11, parent) X(12, trace_state) X(13, message_id)    \
+        X(14, correlation_id)
 
 static void copy_text(char *to, size_t capacity, const char *from)
 {
@@ -81,7 +83,7 @@ bool message_event_has_id(const struct message_event *e, uint64_t hash)
 
 /* The numbers of an event are encoded on the stack, and then appended together. */
 struct number_list {
-    unsigned char data[11 * VARINT_MAX_SIZE];
+    unsigned char data[12 * VARINT_MAX_SIZE];
     size_t size;
 };
 

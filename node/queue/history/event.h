@@ -19,7 +19,7 @@ enum message_event_kind {
     MESSAGE_DEPARTING = 7,      /* `cause` is an enum death_reason, or 0 for a redrive. */
     MESSAGE_REOPENED = 8,       /* By a redrive. */
     MESSAGE_ENDED = 9,          /* `cause` is the enum queue_total that counts it. */
-    MESSAGE_BACKLOG_ENDED = 10, /* Likewise, for those from `level` to `last_level`. */
+    MESSAGE_BACKLOG_ENDED = 10, /* Likewise, for those from `level` to `last_level`; see `due_ms`. */
     /* Has the span that sent a message, each time that the queue reads it. Only the export of spans needs
      * it, so it is not part of the history. */
     MESSAGE_SAMPLED = 11,
@@ -61,9 +61,12 @@ struct message_event {
     /* Identified: the record's timestamp. Sampled: when it was due. Waiting: the end of the wait. */
     int64_t other_ms;
     uint8_t level, last_level;
+    /* Identified: the record's due time. Backlog ended: if it is not 0, the event concerns only the messages
+     * that are due later and have no earlier event. */
+    int64_t due_ms;
     struct event_text ids; /* Hashes from message_event_hash, of 8 big-endian bytes each. */
     struct event_text user, client, address, error;
-    struct event_text parent, message_id, correlation_id; /* `parent` is a struct span_ids. */
+    struct event_text parent, trace_state, message_id, correlation_id; /* `parent` is a struct span_ids. */
 };
 
 /* These return the names of the causes, as traces and spans show them. */

@@ -113,6 +113,7 @@ static void encode_span(const struct span *span, uint64_t id, struct bytes *out)
     status.message = valid_text(span->error);
     s.trace_id = (ProtobufCBinaryData){sizeof parent.trace, parent.trace};
     s.span_id = (ProtobufCBinaryData){sizeof id, (uint8_t *)&id};
+    s.trace_state = valid_text(span->trace_state);
     s.parent_span_id = (ProtobufCBinaryData){sizeof parent.span, parent.span};
     s.name = (char *)(uintptr_t)span->name;
     s.kind = span->kind;

@@ -25,6 +25,7 @@ struct span_attribute {
 
 struct span {
     struct span_ids parent; /* The exporter chooses the span's own id. */
+    struct event_text trace_state;
     const char *name;
     enum span_kind kind;
     int64_t start_ms, end_ms;

@@ -95,6 +95,7 @@ static void export_span(const struct applied_event *a, const struct followed_mes
     struct message_event sampled;
     (void)message_event_decode(m->sampled, m->sampled_size, &sampled);
     struct span span = {
+        .trace_state = sampled.trace_state,
         .name = name,
         .kind = p.kind,
         .start_ms = min_i64(p.start_ms, p.end_ms), /* A producer's clock may be ahead. */

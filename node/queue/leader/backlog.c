@@ -135,6 +135,7 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
     message_facts_of(record, &facts);
     struct message_fate fate = find_fate(q, record, facts);
     fate.level = served_queue_level(q, facts.priority);
+    fate.record_due_ms = facts.due_ms;
     return fate;
 }
 

@@ -1,7 +1,7 @@
 /* Implements recorder.h. */
 #include "node/queue/leader/recorder.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/timer.h"
+#include "node/queue/leader/timings.h"
 #include "proto/queue/death.h"
 #include "proto/record.h"
 #include "proto/span_context.h"
@@ -12,6 +12,7 @@ enum {
     IDENTIFIED_FOR_MS = 60000,
     /* One operation adds events for at most this many ranges. The other messages' ends stay unknown. */
     RANGES_MAX = 1024,
+    SAMPLED_TEXT_BYTES = 512, /* W3C Trace Context asks for this much of a tracestate. */
 };
 
 static bool is_enabled(const struct served_queue *q)
@@ -101,7 +102,7 @@ static void identify(struct served_queue *q, int64_t offset, const struct record
                                                              : ARRIVAL_PUBLISHED;
     add(q, &(struct message_event){MESSAGE_IDENTIFIED, offset, offset + 1,
                                    q->leader->log->ops->time_ms(q->leader->log), .cause = arrival,
-                                   .other_ms = facts.timestamp_ms,
+                                   .other_ms = facts.timestamp_ms, .due_ms = facts.due_ms,
                                    .level = (uint8_t)served_queue_level(q, facts.priority),
                                    .ids = {(const char *)identity->ids, identity->ids_size}});
 }
@@ -145,14 +146,15 @@ static void note_if_sampled(struct served_queue *q, int64_t offset, const struct
         !(parent.is_sampled || env_sabotaged(q->leader->log->env, SABOTAGE_SAMPLING_IGNORED)))
         return;
     struct message_event e = {MESSAGE_SAMPLED, offset, offset + 1,
-                              .other_ms =
-                                  max_i64(record->facts.timestamp_ms, timer_due_ms(q, &record->facts)),
+                              .other_ms = timings_waits_since_ms(q, &record->facts),
                               .parent = {(const char *)&parent.ids, sizeof parent.ids}};
     for (size_t i = 0; i < f.header_count && record_header_read(&f.headers, &h); i++) {
         const struct event_text value = {(const char *)h.value,
-                                         h.value_size <= TRACE_ID_MAX ? h.value_size : 0};
+                                         h.value_size <= SAMPLED_TEXT_BYTES ? h.value_size : 0};
         if (message_header_has_name(&h, HEADER_MESSAGE_ID))
             e.message_id = value;
+        else if (message_header_has_name(&h, "tracestate"))
+            e.trace_state = value;
         else if (trace_header_of(h.key, h.key_size) == TRACE_HEADER_CORRELATION_ID)
             e.correlation_id = value;
     }
@@ -240,7 +242,18 @@ static void end_open(struct served_queue *q, int64_t end, unsigned states, int64
     }
 }
 
-/* Covers the records that no cursor has passed, and that were not taken up out of order. */
+/* Adds the event for each run from its first offset to `end` that was not taken up out of order. */
+static void add_unskipped(struct served_queue *q, struct message_event *e, int64_t end, unsigned *count)
+{
+    while (e->first < end && (*count)++ < RANGES_MAX) {
+        const struct range *skipped = range_set_from(&q->state->skipped, e->first);
+        e->end = skipped != NULL ? min_i64(skipped->first, end) : end;
+        add(q, e);
+        e->first = skipped != NULL ? skipped->end : end;
+    }
+}
+
+/* Covers the records that no cursor has passed, and those that one has left to the timer. */
 static void end_backlog(struct served_queue *q, int64_t end, int64_t total)
 {
     const struct queue_state *s = q->state;
@@ -250,12 +263,14 @@ static void end_backlog(struct served_queue *q, int64_t end, int64_t total)
         e.level = e.last_level = (uint8_t)level;
         while (e.last_level + 1u < s->levels && s->next[e.last_level + 1] == s->next[level])
             e.last_level++;
-        for (e.first = s->next[level]; e.first < end && count++ < RANGES_MAX;) {
-            const struct range *skipped = range_set_from(&s->skipped, e.first);
-            e.end = skipped != NULL ? min_i64(skipped->first, end) : end;
-            add(q, &e);
-            e.first = skipped != NULL ? skipped->end : end;
-        }
+        e.first = s->next[level];
+        add_unskipped(q, &e, end, &count);
+    }
+    if (s->deferred > 0) {
+        e.first = s->floor;
+        e.level = 0;
+        e.due_ms = q->leader->now_ms;
+        add_unskipped(q, &e, min_i64(queue_state_highest_cursor(s), end), &count);
     }
 }
 
@@ -293,7 +308,7 @@ void recorder_note_operation(struct served_queue *q, const struct operation *op)
         const bool is_purge = op->type == OPERATION_PURGE;
         const int64_t total =
             TOTAL_REMOVED + (is_purge || !served_queue_is_subscribed(q) ? QUEUE_RULE_PURGE : QUEUE_RULE_SEEK);
-        end_backlog(q, op->restart.offset, total);
         end_open(q, op->restart.offset, is_purge ? 1u << MESSAGE_READY | 1u << MESSAGE_DELAYED : ~0u, total);
+        end_backlog(q, op->restart.offset, total);
     }
 }

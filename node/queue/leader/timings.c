@@ -77,10 +77,16 @@ static struct timings *current_timings(struct served_queue *q)
     return q->timings;
 }
 
-void timings_note_first_delivery(struct served_queue *q, const struct message_facts *facts)
+int64_t timings_waits_since_ms(const struct served_queue *q, const struct message_facts *facts)
 {
     const int64_t since_ms = max_i64(facts->timestamp_ms, timer_due_ms(q, facts));
-    if (since_ms > 0) /* A Kafka record may have no timestamp. */
+    return since_ms > 0 ? max_i64(since_ms, q->created_ms) : 0;
+}
+
+void timings_note_first_delivery(struct served_queue *q, const struct message_facts *facts)
+{
+    const int64_t since_ms = timings_waits_since_ms(q, facts);
+    if (since_ms > 0)
         add_sample(current_timings(q), TIMING_WAITING, q->leader->now_ms - since_ms);
 }
 

@@ -10,6 +10,9 @@
 
 void timings_destroy(struct served_queue *q);
 
+/* Returns the start of the wait for a first delivery, which is never before the queue's creation. Returns 0
+ * for a Kafka record without a timestamp. */
+int64_t timings_waits_since_ms(const struct served_queue *q, const struct message_facts *facts);
 void timings_note_first_delivery(struct served_queue *q, const struct message_facts *facts);
 /* Reports a new lease, but not the extension of one. */
 void timings_note_lease(struct served_queue *q, const struct range *lease);

@@ -20,8 +20,9 @@ struct message_fate {
     enum message_state state;
     uint32_t deliveries, failures;
     int64_t due_ms;
-    int64_t relocated_by; /* As in struct range. */
-    unsigned level;       /* The message's priority level. */
+    int64_t relocated_by;  /* As in struct range. */
+    unsigned level;        /* The message's priority level. */
+    int64_t record_due_ms; /* Also after the message has ended. */
 };
 
 #endif

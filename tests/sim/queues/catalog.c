@@ -73,6 +73,7 @@ static struct definition *add_definition(struct catalog *c, const struct queue_m
     const char *digit = q->settings.filter != NULL ? strpbrk(q->settings.filter, "0123456789") : NULL;
     queue_dead_letter_name(q->name, &q->settings, target);
     *d = (struct definition){.id = q->id,
+                             .created_ms = q->created_ms,
                              .storage = q->storage,
                              .settings = q->settings,
                              .rules = queue_profile_of(&q->management, &q->settings).rules,

@@ -50,6 +50,7 @@ struct definition {
     bool has_changed_attempts;
     bool has_changed_affinity; /* Leaders learn of that at different times, so no affinity is promised. */
     uint32_t rules;
+    int64_t created_ms;
     int color; /* The color that the filter selects, or -1. */
     uint32_t partitions;
     uint64_t log_ids[HISTORY_PARTITIONS];

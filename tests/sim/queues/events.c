@@ -21,6 +21,14 @@ static bool is_true_of_lease(const struct copy *c, const struct message_event *e
            (e->kind != MESSAGE_UNSENT || !is_received);
 }
 
+/* A message that was opened or settled before has an earlier event. */
+static bool is_deferred(struct queue_model *q, int64_t offset, int64_t due_ms)
+{
+    const struct copy *c = replay_copy(q, offset);
+    return replay_record(q->log, offset)->facts.due_ms > due_ms && c->fate == FATE_BACKLOG &&
+           !c->has_recorded_end;
+}
+
 static void check_message(struct queue_model *q, int64_t offset, const struct message_event *e)
 {
     struct copy *c = replay_copy(q, offset);
@@ -54,7 +62,7 @@ static void check_message(struct queue_model *q, int64_t offset, const struct me
         break;
     case MESSAGE_BACKLOG_ENDED:
         if (replay_belongs(q, offset) && !replay_record(q->log, offset)->is_relocated && e->level <= level &&
-            level <= e->last_level)
+            level <= e->last_level && (e->due_ms == 0 || is_deferred(q, offset, e->due_ms)))
             expect_end(q, offset, e);
         break;
     }

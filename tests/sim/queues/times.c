@@ -62,7 +62,9 @@ void times_note_put(struct queue_model *q, int64_t offset, const struct range *r
         c->leased_term = q->log->term;
         c->leased = q->log->since_rest;
         if (range->deliveries == 1 && since.latest_ms > 0)
-            expect_sample(q, TIMING_WAITING, since);
+            expect_sample(q, TIMING_WAITING,
+                          (struct time_bounds){max_i64(since.earliest_ms, q->definition->created_ms),
+                                               max_i64(since.latest_ms, q->definition->created_ms)});
     }
 }
 
