@@ -235,12 +235,22 @@ static int start_span_exporter(struct module_start *s)
     return span_exporter_create(n->env, &n->config, n->logger, &n->metrics, &n->span_exporter, s->error);
 }
 
-static void stop_span_exporter(struct node *n)
+static void close_span_exporter(void *data)
 {
+    struct node *n = data;
     if (n->span_exporter != NULL)
         span_exporter_close(n->span_exporter, node_stop_next, n);
     else
         node_stop_next(n);
+}
+
+/* This waits, so it must follow stop_broker, which removes the last pointers to the closed cluster. */
+static void flush_message_events(struct node *n)
+{
+    if (n->service.queue_runtime != NULL)
+        queue_runtime_close(n->service.queue_runtime, close_span_exporter, n);
+    else
+        close_span_exporter(n);
 }
 
 static int create_queue_runtime(struct module_start *s)
@@ -276,11 +286,6 @@ static int create_queue_runtime(struct module_start *s)
         .data = n};
     n->service.queue_runtime = queue_runtime_create(&options);
     return 0;
-}
-
-static void close_queue_runtime(struct node *n)
-{
-    queue_runtime_close(n->service.queue_runtime, node_stop_next, n);
 }
 
 static void free_queue_runtime(struct node *n)
@@ -403,10 +408,10 @@ static int add_metrics(struct module_start *s)
 static const struct module modules[] = {
     {.start = start_rpc, .stop_async = stop_rpc},
     {.start = start_consensus, .stop_async = stop_consensus, .free = free_consensus},
+    {.start = start_span_exporter, .stop_async = flush_message_events},
     {.start = create_broker, .stop = stop_broker},
     {.start = create_transaction_runtime, .free = free_transaction_runtime},
-    {.start = start_span_exporter, .stop_async = stop_span_exporter},
-    {.start = create_queue_runtime, .stop_async = close_queue_runtime, .free = free_queue_runtime},
+    {.start = create_queue_runtime, .free = free_queue_runtime},
     {.start = start_cluster, .stop_async = stop_cluster},
     {.start = add_metrics, .stop = node_metrics_remove},
 };

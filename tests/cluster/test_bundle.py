@@ -23,7 +23,7 @@ NODE_SETTINGS = dict(re.findall(r"(?m)^\| `([a-z0-9-]+)` \|[^|]*\| ([^|]*) \|[^|
 PUBLIC_TEXTS = """cluster-id http-hosts webhook-hosts webhook-ca-file super-users rack oauth-audience oauth-user-claim
                   oauth-user-prefix oauth-roles-claim oauth-roles-prefix oauth-roles-separator oauth-client-id""".split()
 NODE_URLS = {"archive": f"s3://bucket/{CANARY}?endpoint=http://127.0.0.1:1", "oauth-issuer": f"https://127.0.0.1:1/{CANARY}",
-             "oauth-jwks-url": f"https://127.0.0.1:1/keys?key={CANARY}"}
+             "oauth-jwks-url": f"https://127.0.0.1:1/keys?key={CANARY}", "otlp-endpoint": f"http://127.0.0.1:1/{CANARY}"}
 
 
 def bundle(c, *options):
