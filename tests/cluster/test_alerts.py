@@ -384,7 +384,8 @@ def provoke_access_alerts():
     global ports
     local("start", "--nodes", "1", "--node-option", "--access-control=permissive",
           "--node-option", f"--audit-log-file={directory}/audit.log", "--node-option", "--oauth-issuer=unreachable",
-          "--node-option", "--oauth-audience=flotilla", "--node-option", "--oauth-jwks-url=http://127.0.0.1:1/keys")
+          "--node-option", "--oauth-audience=flotilla", "--node-option", "--oauth-jwks-url=http://127.0.0.1:1/keys",
+          "--node-option", "--otlp-endpoint=http://127.0.0.1:1")
     try:
         node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
         ports = {n: {"http": node["http_port"]} for n in NODES}

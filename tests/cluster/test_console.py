@@ -681,6 +681,7 @@ def check_backlogs_and_dead_letters(c, tab, api):
     tab.open("")
     tab.click("job-failed")  # The subject of the alert.
     expect(tab.row("no paper")).to_be_visible()
+    expect(tab.main).to_contain_text(re.compile(r"Waiting: .* median.*Handling: .* p99", re.S))
     assert tab.main.locator("summary").first.bounding_box()["y"] < 550
 
 

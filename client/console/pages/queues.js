@@ -172,8 +172,9 @@ export const Queue = component(({ name }) => {
     }
   }
 
-  const timingFigure = (label, timing) => timing && keyFigure(label, html`${fmt.duration(timing.p50_ms)}
-    <small class="muted" title=${`${fmt.plural(timing.count, 'sample')} in the last 5 to 10 minutes; the longest took ${fmt.duration(timing.max_ms)}`}>p99 ${fmt.duration(timing.p99_ms)}</small>`);
+  const timingText = (label, timing) => timing && html`
+    <span title=${`${fmt.plural(timing.count, 'sample')} in the last 5 to 10 minutes; the longest took ${fmt.duration(timing.max_ms)}`}>
+      ${label}: <b>${fmt.duration(timing.p50_ms)}</b> median, <b>${fmt.duration(timing.p99_ms)}</b> p99</span>`;
   const queueFigures = data => html`
     <dl class="figures">
       ${keyFigure('Ready', fmt.count(data.ready))}
@@ -183,12 +184,14 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Published', fmt.rate(queue.rate(q => q.published)))}
       ${keyFigure('Acknowledged', fmt.rate(queue.rate(q => q.acknowledged)))}
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
-      ${timingFigure('Median wait', data.waiting_time)}
-      ${timingFigure('Median handling', data.handling_time)}
       ${data.owner && keyFigure('Owner', data.owner)}
       ${data.managed_by && keyFigure('Managed by', data.managed_by)}
     </dl>
-    ${data.last_error && html`<p class="note">Last error, at ${fmt.time(data.last_error_ms)}: ${data.last_error}</p>`}`;
+    ${(data.waiting_time || data.handling_time || data.last_error) && html`
+      <p class="note facts">
+        ${timingText('Waiting', data.waiting_time)} ${timingText('Handling', data.handling_time)}
+        ${data.last_error && html`<span>Last error, at ${fmt.time(data.last_error_ms)}: ${data.last_error}</span>`}
+      </p>`}`;
   const streamFigures = data => html`
     <dl class="figures">
       ${keyFigure('Messages', fmt.count(data.ready))}
