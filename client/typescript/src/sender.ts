@@ -1,0 +1,104 @@
+import { randomUUID } from "node:crypto";
+import { Batcher } from "./batcher.js";
+import { FlotillaError } from "./errors.js";
+import { encode, Message, type NewRecord, type StoredRecord } from "./message.js";
+import { positive, withTimeout } from "./time.js";
+import { POLL_MS, type Transport } from "./transport.js";
+
+export interface PublishOptions {
+  /** The message's id. A repetition with the same id within five minutes is dropped. Default: a random UUID. */
+  id?: string | undefined;
+  /** Selects the partition, and orders the messages of a queue with `order=key`. */
+  key?: string | Uint8Array | undefined;
+  headers?: Readonly<Record<string, string>> | undefined;
+  /** Ends the wait. The message may be stored nevertheless. */
+  signal?: AbortSignal | undefined;
+}
+
+export interface SendOptions extends PublishOptions {
+  /** The time until the first delivery. */
+  delayMs?: number | undefined;
+  /** From 0 to 255. A queue with priorities delivers the higher ones first. */
+  priority?: number | undefined;
+}
+
+export interface RequestOptions extends PublishOptions {
+  /** The time to wait for the reply. The request can still be processed afterwards. Default: 30 seconds. */
+  timeoutMs?: number | undefined;
+}
+
+/**
+ * What a client and a job have in common. A string or bytes are sent as they are, and any other body as JSON.
+ * Each method retries until the client's deadline, without creating a duplicate.
+ */
+export interface Sender {
+  /** Sends a job to a queue, and resolves when a quorum of the nodes has it. */
+  send(queue: string, body: unknown, options?: SendOptions): Promise<void>;
+  /** Appends an event to a topic, and resolves when a quorum of the nodes has it. */
+  publish(topic: string, body: unknown, options?: PublishOptions): Promise<void>;
+  /** Sends a job, and resolves to its handler's return value. Rejects if the job has failed for good. */
+  request(queue: string, body: unknown, options?: RequestOptions): Promise<Message>;
+}
+
+export const REPLY_ERROR = "reply-error";
+const REQUEST_TIMEOUT_MS = 30_000;
+
+type BatchedMessage = NewRecord & { idempotency_key: string; delay_ms?: number; priority?: number };
+
+/** @internal */
+export class HttpSender implements Sender {
+  readonly #messages: Batcher<BatchedMessage, { duplicate: boolean }>;
+
+  constructor(private readonly transport: Transport) {
+    this.#messages = new Batcher(transport, "messages/batch", "messages");
+  }
+
+  async send(queue: string, body: unknown, options: SendOptions = {}): Promise<void> {
+    const { id, record } = prepare(body, options);
+    const { delayMs, priority, signal } = options;
+    if (delayMs !== undefined && !Number.isFinite(delayMs)) throw new RangeError(`delayMs is ${delayMs}`);
+    const message = { ...record, idempotency_key: id, delay_ms: delayMs && Math.ceil(delayMs), priority };
+    await this.#messages.submit(`send to the queue ${queue}`, queue, message, signal);
+  }
+
+  async publish(topic: string, body: unknown, options: PublishOptions = {}): Promise<void> {
+    const { id, record } = prepare(body, options);
+    record.headers["message-id"] = id; // A topic does not store the idempotency key.
+    const path = `/v1/topics/${encodeURIComponent(topic)}/records`;
+    const call = { path, body: JSON.stringify(record), idempotencyKey: id };
+    await this.transport.call(`publish to the topic ${topic}`, call, options.signal);
+  }
+
+  async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Message> {
+    const { id, record } = prepare(body, options);
+    const timeoutMs = positive("timeoutMs", options.timeoutMs ?? REQUEST_TIMEOUT_MS);
+    const reason = () =>
+      new FlotillaError("no_reply", `no reply from the queue ${queue} within ${timeoutMs} ms`);
+    const reply = await withTimeout({ timeoutMs, reason, parent: options.signal }, async (signal) => {
+      const path = this.transport.queuePath(queue, "requests");
+      const call = { path, body: JSON.stringify(record), idempotencyKey: id };
+      const { url } = await this.transport.call<{ url: string }>(`send to the queue ${queue}`, call, signal);
+      return this.#awaitReply(queue, url, signal);
+    });
+    const error = reply.headers[REPLY_ERROR];
+    if (error === undefined) return reply;
+    throw new FlotillaError("request_failed", `the request to the queue ${queue} has failed: ${error}`);
+  }
+
+  async #awaitReply(queue: string, url: string, signal: AbortSignal): Promise<Message> {
+    const action = `get the reply from the queue ${queue}`;
+    const call = { path: `${url}?wait_ms=${POLL_MS}`, waitMs: POLL_MS };
+    for (;;) {
+      const { reply } = await this.transport.call<{ reply?: StoredRecord }>(action, call, signal);
+      if (reply) return new Message(reply);
+    }
+  }
+}
+
+/** The id is chosen once, so that a node recognizes each retry. */
+function prepare(body: unknown, options: PublishOptions): { id: string; record: NewRecord } {
+  const { "message-id": headerId, ...headers } = options.headers ?? {};
+  const id = options.id ?? headerId ?? randomUUID();
+  if (id === "") throw new RangeError("the id of a message must not be empty");
+  return { id, record: encode(body, options.key, headers) };
+}

@@ -1,0 +1,80 @@
+/** A real node for each test, with any test runner. */
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import { Client } from "./client.js";
+import { FlotillaError, messageOf } from "./errors.js";
+import { withTimeout } from "./time.js";
+
+export interface TestNodeOptions {
+  /** The application's topics and queues: the path of a file in the format of `flotilla apply`. */
+  definitions?: string | URL | undefined;
+  /** The path of the command. Default: `flotilla`, from the `PATH`. */
+  program?: string | undefined;
+}
+
+export interface TestNode {
+  /** A client of this node, which ignores the variables of the environment. */
+  readonly client: Client;
+  /** The URL of the HTTP API, for `FLOTILLA_HTTP` or a further client. */
+  readonly url: string;
+  /** The address of each protocol, such as `kafka` and `amqp`, as `flotilla dev --json` prints it. */
+  readonly addresses: Readonly<Record<string, string>>;
+  /** Closes the client, which stops its workers. Then stops the node and deletes its data. */
+  readonly stop: () => Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+const START_TIMEOUT_MS = 60_000;
+const LOG_MAX = 8192;
+
+/**
+ * Starts `flotilla dev` on free ports, and resolves when it is ready.
+ *
+ * @example
+ * const { client, stop } = await startFlotilla({ definitions: "flotilla.yaml" });
+ * t.after(stop);
+ */
+export async function startFlotilla({
+  definitions,
+  program = "flotilla",
+}: TestNodeOptions = {}): Promise<TestNode> {
+  const args = ["dev", "--any-ports", "--json"];
+  if (definitions)
+    args.push("--definitions", typeof definitions === "string" ? definitions : fileURLToPath(definitions));
+  const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
+  let log = "";
+  child.stderr.setEncoding("utf8").on("data", (text: string) => (log = (log + text).slice(-LOG_MAX)));
+  child.on(
+    "error",
+    (error) => (log += `${messageOf(error)}; put flotilla on the PATH, or set the option program`),
+  );
+
+  const kill = () => void child.kill();
+  process.once("exit", kill); // In case a test does not stop its node.
+  const closed = new Promise((resolve) => child.once("close", resolve)).then(() => process.off("exit", kill));
+  const stopNode = async () => {
+    kill();
+    await closed;
+  };
+
+  const failure = (what: string) => new FlotillaError("start_failed", `flotilla dev ${what}: ${log.trim()}`);
+  const limit = {
+    timeoutMs: START_TIMEOUT_MS,
+    reason: () => failure("is not ready in time"),
+    parent: undefined,
+  };
+  try {
+    const addresses = await withTimeout(limit, async () => {
+      for await (const line of createInterface(child.stdout)) return JSON.parse(line) as { http: string };
+      await closed;
+      throw failure("has failed");
+    });
+    const client = new Client({ urls: addresses.http, env: {} });
+    const stop = () => client.close().finally(stopNode);
+    return { client, url: addresses.http, addresses, stop, [Symbol.asyncDispose]: stop };
+  } catch (error) {
+    await stopNode();
+    throw error;
+  }
+}

@@ -1,0 +1,208 @@
+/** Chooses the node for each request, detects nodes that have stopped responding, and retries. */
+import { setTimeout as pause } from "node:timers/promises";
+import { type ClientOptions, configuredUrls, Credentials } from "./config.js";
+import { FlotillaError } from "./errors.js";
+import { type Call, Http } from "./http.js";
+import { after, onAbort, positive, sharedController, sleep, withTimeout } from "./time.js";
+
+/** The longest wait that the API allows in a long poll. */
+export const POLL_MS = 10_000;
+
+const DEADLINE_MS = 30_000;
+/** A node reports its own timeout after 10 seconds, so a longer silence means a broken connection. */
+const RESPONSE_TIMEOUT_MS = 15_000;
+const PROBE_INTERVAL_MS = 2000;
+const PROBE_TIMEOUT_MS = 2000;
+const PROBE_STEP_MS = 250;
+const DISCOVERY_INTERVAL_MS = 60_000;
+const BACKOFF_MIN_MS = 50;
+const BACKOFF_MAX_MS = 2000;
+const TRANSIENT_STATUSES = new Set([408, 429, 502, 503, 504]);
+
+/** One node, and the requests that wait for it. */
+class Endpoint {
+  #abandoned = sharedController();
+  #overdue = 0;
+  #isWatching = false;
+
+  /** `probe` resolves to false if the node cannot serve requests. */
+  constructor(
+    readonly url: string,
+    private readonly probe: () => Promise<boolean>,
+  ) {}
+
+  /** Runs a request, with a signal that also fires if the node fails a probe. */
+  async watch<T>(parent: AbortSignal, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const controller = new AbortController();
+    const abort = (reason: unknown) => controller.abort(reason);
+    let isOverdue = false;
+    const cancellations = [
+      onAbort(parent, abort),
+      onAbort(this.#abandoned.signal, abort),
+      after(PROBE_INTERVAL_MS, () => {
+        isOverdue = true;
+        this.#overdue++;
+        if (!this.#isWatching) void this.#probeWhileOverdue();
+      }),
+    ];
+    try {
+      return await request(controller.signal);
+    } finally {
+      if (isOverdue) this.#overdue--;
+      for (const cancel of cancellations) cancel();
+    }
+  }
+
+  /** A frozen node and an empty long poll are both silent, but only the second responds to a probe. */
+  async #probeWhileOverdue(): Promise<void> {
+    this.#isWatching = true;
+    while (this.#overdue > 0) {
+      if (!(await this.probe())) {
+        this.#abandoned.abort(new FlotillaError("unreachable", `${this.url} is not responding or not ready`));
+        this.#abandoned = sharedController();
+      }
+      await pause(PROBE_INTERVAL_MS, undefined, { ref: false });
+    }
+    this.#isWatching = false;
+  }
+}
+
+export class Transport {
+  readonly #credentials: Credentials;
+  readonly #http: Http;
+  readonly #configured: readonly string[];
+  readonly #vhostQuery: string;
+  readonly #deadlineMs: number;
+  readonly #closed = sharedController();
+  #urls: readonly string[];
+  #current: Endpoint;
+  #discoverAtMs = 0;
+
+  constructor(options: ClientOptions) {
+    this.#credentials = new Credentials(options);
+    this.#http = new Http(this.#credentials);
+    this.#urls = this.#configured = [...new Set(configuredUrls(options))];
+    this.#vhostQuery = options.vhost === undefined ? "" : `?vhost=${encodeURIComponent(options.vhost)}`;
+    this.#deadlineMs = positive("deadlineMs", options.deadlineMs ?? DEADLINE_MS);
+    this.#current = this.#endpointAt(0);
+  }
+
+  queuePath(queue: string, operation: string): string {
+    return `/v1/queues/${encodeURIComponent(queue)}/${operation}${this.#vhostQuery}`;
+  }
+
+  /** Makes a call that is safe to repeat, with retries. `action` completes "cannot ..." in an error. */
+  call<T>(action: string, call: Call, signal?: AbortSignal): Promise<T> {
+    const deadlineMs = this.#deadlineMs + (call.waitMs ?? 0);
+    return this.retry(action, (signal) => this.attempt<T>(call, signal), signal, deadlineMs);
+  }
+
+  /** Makes a call once, on the current node. */
+  attempt<T>(call: Call, parent = this.#closed.signal): Promise<T> {
+    const endpoint = this.#current;
+    if (performance.now() >= this.#discoverAtMs) {
+      this.#discoverAtMs = performance.now() + DISCOVERY_INTERVAL_MS;
+      void this.#probe(endpoint.url);
+    }
+    const timeoutMs = RESPONSE_TIMEOUT_MS + (call.waitMs ?? 0);
+    const reason = () => new FlotillaError("unreachable", `${endpoint.url} has sent no response`);
+    return withTimeout({ timeoutMs, reason, parent }, (signal) =>
+      endpoint.watch(signal, (signal) => this.#http.exchange<T>(endpoint.url, call, signal)),
+    );
+  }
+
+  /** Repeats an attempt after transient errors, with back-off and on other nodes, until the deadline. */
+  retry<T>(
+    action: string,
+    attempt: (signal: AbortSignal) => Promise<T>,
+    parent?: AbortSignal,
+    timeoutMs = this.#deadlineMs,
+  ): Promise<T> {
+    const failures: FlotillaError[] = [];
+    const reason = () => {
+      const cause = failures.at(-1);
+      const message = `cannot ${action} within ${timeoutMs} ms: ${cause?.message ?? "no node has responded"}`;
+      return new FlotillaError("deadline_exceeded", message, { cause });
+    };
+    return withTimeout({ timeoutMs, reason, parent }, async (signal) => {
+      for (;;) {
+        this.#closed.signal.throwIfAborted();
+        const endpoint = this.#current;
+        try {
+          return await attempt(signal);
+        } catch (error) {
+          if (signal.aborted || !(error instanceof FlotillaError)) throw error;
+          if (!this.#mayRetry(error, failures)) {
+            const { code, message, status, cause } = error;
+            throw new FlotillaError(code, `cannot ${action}: ${message}`, { status, cause });
+          }
+          failures.push(error);
+          if (error.status === 401) this.#credentials.invalidate();
+          else if (error.status !== 429) this.#leave(endpoint);
+        }
+        const backoffMs = Math.min(BACKOFF_MIN_MS * 2 ** (failures.length - 1), BACKOFF_MAX_MS);
+        await sleep((backoffMs * (1 + Math.random())) / 2, signal);
+      }
+    });
+  }
+
+  close(): void {
+    this.#closed.abort(new FlotillaError("closed", "the client is closed"));
+    this.#http.close();
+  }
+
+  #mayRetry({ code, status }: FlotillaError, earlier: readonly FlotillaError[]): boolean {
+    if (status === 401) return !earlier.some((error) => error.status === 401);
+    // Waiting does not repair a certificate, but another node may have a valid one.
+    if (code === "tls")
+      return earlier.length + 1 < this.#urls.length || earlier.some((e) => e.code !== "tls");
+    return status === undefined ? code === "unreachable" : TRANSIENT_STATUSES.has(status);
+  }
+
+  /** Moves to the next node, unless another request has done so already. */
+  #leave(failed: Endpoint): void {
+    if (failed === this.#current) this.#current = this.#endpointAt(this.#urls.indexOf(failed.url) + 1);
+  }
+
+  #endpointAt(index: number): Endpoint {
+    const url = this.#urls[index % this.#urls.length]!;
+    return new Endpoint(url, () => this.#probe(url));
+  }
+
+  /** Returns whether a node can serve requests, and learns the addresses of the others from it. */
+  async #probe(url: string): Promise<boolean> {
+    const ended = new AbortController();
+    const response = this.#http.exchange<Endpoints>(url, { path: "/v1/endpoints" }, ended.signal);
+    try {
+      const { urls, ready } = await Promise.race([response, this.#probeTimeout(ended.signal)]);
+      if (ready) this.#learn(urls);
+      else this.#discoverSoon();
+      return ready;
+    } catch (error) {
+      this.#discoverSoon();
+      return error instanceof FlotillaError && error.status !== undefined; // Any response shows that it runs.
+    } finally {
+      ended.abort();
+    }
+  }
+
+  /** Waits in steps, so that a handler that blocks the event loop does not make a healthy node look frozen. */
+  async #probeTimeout(signal: AbortSignal): Promise<never> {
+    for (let ms = 0; ms < PROBE_TIMEOUT_MS; ms += PROBE_STEP_MS) await sleep(PROBE_STEP_MS, signal);
+    throw new FlotillaError("unreachable", "the probe has timed out");
+  }
+
+  #discoverSoon(): void {
+    this.#discoverAtMs = Math.min(this.#discoverAtMs, performance.now() + PROBE_INTERVAL_MS);
+  }
+
+  #learn(urls: readonly string[]): void {
+    const scheme = this.#configured.some((url) => url.startsWith("https:")) ? /^https:/ : /^https?:/;
+    this.#urls = [...new Set([...this.#configured, ...urls.filter((url) => scheme.test(url))])];
+  }
+}
+
+interface Endpoints {
+  urls: string[];
+  ready: boolean;
+}

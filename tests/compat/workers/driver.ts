@@ -1,0 +1,130 @@
+// Runs the commands of the conformance suite with the TypeScript library. driver.py has the same interface.
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, type Job, Reject, Retry, type Sender } from "flotilla";
+
+interface Body {
+  json?: unknown;
+  text?: string;
+  hex?: string;
+}
+
+interface Command extends Body {
+  op: "send" | "publish" | "request";
+  to: string;
+  key?: string;
+  id?: string | true;
+  headers?: Record<string, string>;
+  delay?: number;
+  priority?: number;
+  timeout?: number;
+}
+
+type Step =
+  | { do: "await_cancel" | "hang" | "crash" }
+  | { do: "sleep"; seconds: number }
+  | { do: "await_file"; path: string }
+  | { do: "raise" | "reject"; text: string; repeat?: number }
+  | { do: "retry"; after: number }
+  | ({ do: "call" } & Command)
+  | ({ do: "return" } & Body);
+
+type Settings = { queue: string } & Partial<
+  Record<"concurrency" | "timeout" | "lease" | "grace" | "deadline", number>
+>;
+
+const print = (line: object) => console.log(JSON.stringify(line));
+const ms = (seconds: number | undefined) => (seconds == null ? undefined : seconds * 1000);
+const bodyOf = ({ json, text, hex }: Body) => (hex === undefined ? (text ?? json) : Buffer.from(hex, "hex"));
+
+async function perform(sender: Sender, command: Command, jobId?: string) {
+  const { op, to, key, id, headers, delay, priority, timeout } = command;
+  const options = {
+    key,
+    id: id === true ? jobId : id,
+    headers,
+    priority,
+    delayMs: ms(delay),
+    timeoutMs: ms(timeout),
+  };
+  return await sender[op](to, bodyOf(command), options);
+}
+
+function stepsOf(job: Job): Step[] {
+  if (job.headers["content-type"] !== "application/json") return [];
+  const steps = job.json<{ steps?: Step[][] } | null>()?.steps ?? [];
+  return steps[Math.min(job.attempt, steps.length) - 1] ?? [];
+}
+
+async function handle(job: Job): Promise<unknown> {
+  const { id, attempt, attemptsLeft = null, key = null, headers, body } = job;
+  print({
+    event: "started",
+    id,
+    attempt,
+    attempts_left: attemptsLeft,
+    key,
+    headers,
+    hex: body.toString("hex"),
+  });
+  for (const step of stepsOf(job)) {
+    switch (step.do) {
+      case "sleep":
+        await sleep(ms(step.seconds));
+        break;
+      case "await_cancel":
+        if (!job.signal.aborted) await once(job.signal, "abort");
+        print({ event: "cancelled", id });
+        break;
+      case "hang":
+        for (;;) await sleep(1000); // The timer keeps the process alive, as a hung connection would.
+      case "await_file":
+        while (!existsSync(step.path)) await sleep(20);
+        break;
+      case "crash":
+        process.kill(process.pid, "SIGKILL");
+        break;
+      case "raise":
+        throw new Error(step.text.repeat(step.repeat ?? 1));
+      case "reject":
+        throw new Reject(step.text);
+      case "retry":
+        throw new Retry({ afterMs: step.after * 1000 });
+      case "call":
+        await perform(job, step, id);
+        break;
+      case "return":
+        print({ event: "finished", id });
+        return bodyOf(step);
+    }
+  }
+  print({ event: "finished", id });
+}
+
+async function call({ deadline }: Settings): Promise<void> {
+  const client = new Client({ deadlineMs: ms(deadline) });
+  for await (const line of createInterface(process.stdin)) {
+    const command = JSON.parse(line) as Command & { n: number };
+    perform(client, command).then(
+      (reply) => print({ n: command.n, ok: true, text: reply?.text }),
+      (error: Error) => print({ n: command.n, ok: false, error: error.message }),
+    );
+  }
+  await client.close();
+}
+
+async function work({ queue, concurrency, timeout, lease, grace }: Settings): Promise<void> {
+  try {
+    const client = new Client();
+    client.worker(queue, { concurrency, timeoutMs: ms(timeout), leaseMs: ms(lease) }, handle);
+    await client.run({ graceMs: ms(grace) });
+  } catch (error) {
+    print({ event: "failed", error: (error as Error).message });
+    process.exitCode = 1;
+  }
+}
+
+const [mode, settings = "{}"] = process.argv.slice(2);
+await (mode === "call" ? call : work)(JSON.parse(settings) as Settings);
