@@ -32,8 +32,8 @@ export class Job extends Message implements Sender {
   constructor(queue: string, delivery: Delivery, signal: AbortSignal, sender: Sender) {
     super(delivery);
     this.queue = queue;
-    this.id =
-      sendable(this.headers["message-id"] ?? "") || `${queue}:${delivery.partition}:${delivery.offset}`;
+    const position = `${delivery.partition}:${delivery.offset}:${delivery.timestamp_ms}`;
+    this.id = sendable(this.headers["message-id"] || `${queue}:${position}`);
     this.attempt = delivery.failures + 1;
     this.attemptsLeft = delivery.attempts_left;
     this.signal = signal;

@@ -1,8 +1,9 @@
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { Batcher } from "./batcher.js";
 import { FlotillaError } from "./errors.js";
+import type { Call } from "./http.js";
 import { encode, Message, type NewRecord, type StoredRecord } from "./message.js";
-import { positive, withTimeout } from "./time.js";
+import { positive, Semaphore, withTimeout } from "./time.js";
 import { POLL_MS, type Transport } from "./transport.js";
 
 export interface PublishOptions {
@@ -42,12 +43,17 @@ export interface Sender {
 
 export const REPLY_ERROR = "reply-error";
 const REQUEST_TIMEOUT_MS = 30_000;
+const RESULT_TTL_MS = 3_600_000;
+const ID_BYTES_MAX = 255;
+/** Limits the requests that cannot be batched, each of which takes a connection. */
+const WRITES_MAX = 32;
 
 type BatchedMessage = NewRecord & { idempotency_key: string; delay_ms?: number; priority?: number };
 
 /** @internal */
 export class HttpSender implements Sender {
   readonly #messages: Batcher<BatchedMessage, { duplicate: boolean }>;
+  readonly #writes = new Semaphore(WRITES_MAX);
 
   constructor(private readonly transport: Transport) {
     this.#messages = new Batcher(transport, "messages/batch", "messages");
@@ -66,23 +72,34 @@ export class HttpSender implements Sender {
     record.headers["message-id"] = id; // A topic does not store the idempotency key.
     const path = `/v1/topics/${encodeURIComponent(topic)}/records`;
     const call = { path, body: JSON.stringify(record), idempotencyKey: id };
-    await this.transport.call(`publish to the topic ${topic}`, call, options.signal);
+    await this.#write(`publish to the topic ${topic}`, call, options.signal);
   }
 
   async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Message> {
     const { id, record } = prepare(body, options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? REQUEST_TIMEOUT_MS);
+    if (timeoutMs === Infinity) throw new RangeError("timeoutMs must be finite, because a reply expires");
     const reason = () =>
       new FlotillaError("no_reply", `no reply from the queue ${queue} within ${timeoutMs} ms`);
     const reply = await withTimeout({ timeoutMs, reason, parent: options.signal }, async (signal) => {
       const path = this.transport.queuePath(queue, "requests");
-      const call = { path, body: JSON.stringify(record), idempotencyKey: id };
-      const { url } = await this.transport.call<{ url: string }>(`send to the queue ${queue}`, call, signal);
+      const result_ttl_ms = Math.ceil(Math.max(timeoutMs, RESULT_TTL_MS));
+      const call = { path, body: JSON.stringify({ ...record, result_ttl_ms }), idempotencyKey: id };
+      const { url } = await this.#write<{ url: string }>(`send to the queue ${queue}`, call, signal);
       return this.#awaitReply(queue, url, signal);
     });
     const error = reply.headers[REPLY_ERROR];
     if (error === undefined) return reply;
     throw new FlotillaError("request_failed", `the request to the queue ${queue} has failed: ${error}`);
+  }
+
+  #write<T>(action: string, call: Call, signal: AbortSignal | undefined): Promise<T> {
+    const { transport } = this;
+    return transport.retry(
+      action,
+      (signal) => this.#writes.run(() => transport.attempt<T>(call, signal)),
+      signal,
+    );
   }
 
   async #awaitReply(queue: string, url: string, signal: AbortSignal): Promise<Message> {
@@ -100,5 +117,10 @@ function prepare(body: unknown, options: PublishOptions): { id: string; record: 
   const { "message-id": headerId, ...headers } = options.headers ?? {};
   const id = options.id ?? headerId ?? randomUUID();
   if (id === "") throw new RangeError("the id of a message must not be empty");
-  return { id, record: encode(body, options.key, headers) };
+  // An id can come from any producer's message, but must fit into an HTTP header.
+  const fits = Buffer.byteLength(id) <= ID_BYTES_MAX && id === id.trim() && !/(?! )[\p{C}\p{Z}]/u.test(id);
+  return {
+    id: fits ? id : createHash("sha256").update(id).digest("hex"),
+    record: encode(body, options.key, headers),
+  };
 }

@@ -1,4 +1,4 @@
-/** Waiting that an AbortSignal ends. All of these reject with the signal's own reason. */
+/** Timers, cancellation and waiting. A wait that a signal ends rejects with the signal's own reason. */
 import { setMaxListeners } from "node:events";
 import { clearTimeout, setTimeout } from "node:timers";
 
@@ -63,5 +63,22 @@ export async function withTimeout<T>(
   } finally {
     cancelTimer();
     cancelListener();
+  }
+}
+
+/** Runs a limited number of tasks at a time, in the order of their arrival. */
+export class Semaphore {
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(private permits: number) {}
+
+  async run<T>(task: () => Promise<T>): Promise<T> {
+    if (--this.permits < 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    try {
+      return await task();
+    } finally {
+      this.permits++;
+      this.#waiting.shift()?.();
+    }
   }
 }

@@ -42,10 +42,11 @@ export interface Shutdown {
 }
 
 const TIMEOUT_MS = 300_000;
+const HUNG_HANDLERS_MAX = 64;
 const RECEIVE_MAX = 1000;
 const RECEIVE_PAUSE_MS = 2000;
 /** With the default grace period, this ends a stop within the 30 seconds that Kubernetes allows. */
-const RELEASE_TIMEOUT_MS = 5000;
+const RELEASE_TIMEOUT_MS = 4000;
 /** A node keeps only this many bytes of an error. */
 const ERROR_MAX = 1024;
 const RETRY_DELAY_MAX_MS = 12 * 3600 * 1000;
@@ -58,6 +59,7 @@ export class Worker {
   readonly #timeoutMs: number;
   readonly #leaseMs: number | undefined;
   readonly #settlements: Settlements;
+  readonly #jobs = new Set<Promise<void>>();
 
   constructor(
     private readonly services: Services,
@@ -71,62 +73,84 @@ export class Worker {
     this.#settlements = new Batcher(services.transport, "settlements", "settlements");
   }
 
-  /** Works until the shutdown. Rejects if the first receive fails, which points to a wrong configuration. */
-  async run({ draining, expired }: Shutdown): Promise<void> {
+  /** Works until the shutdown. Rejects if the queue or a right is missing, or if too many handlers hang. */
+  async run(shutdown: Shutdown): Promise<void> {
     const name = `${hostname().slice(0, 64)}-${process.pid}-${randomUUID().slice(0, 8)}`;
-    const running = new Set<Promise<void>>();
+    try {
+      // The name is new, so this only checks the login, the queue and the right.
+      await this.#release(`receive from the queue ${this.queue}`, name, shutdown.draining);
+    } catch (error) {
+      if (shutdown.draining.aborted) return;
+      throw error;
+    }
+    try {
+      await this.#startJobs(name, shutdown);
+    } finally {
+      await Promise.all(this.#jobs);
+      await this.#release(`release the queue ${this.queue}`, name, undefined, RELEASE_TIMEOUT_MS).catch(
+        (error: unknown) => this.#warn(`${messageOf(error)}; unfinished jobs return when their leases end`),
+      );
+    }
+  }
+
+  async #startJobs(name: string, { draining, expired }: Shutdown): Promise<void> {
     let onJobEnded = () => {};
-    for (let isFirst = true; !draining.aborted; isFirst = false) {
+    while (!draining.aborted) {
+      if (this.activeHandlers > this.#concurrency + HUNG_HANDLERS_MAX) {
+        const what = `${this.activeHandlers - this.#jobs.size} handlers of the queue ${this.queue} ignore job.signal`;
+        throw new FlotillaError(
+          "hung_handlers",
+          `${what}; restart the process, and give their calls a timeout`,
+        );
+      }
       try {
-        if (running.size >= this.#concurrency) {
+        if (this.#jobs.size >= this.#concurrency) {
           await abortable(new Promise<void>((resolve) => (onJobEnded = resolve)), draining);
         }
         await setImmediate(); // The jobs of one batch of settlements end together, and share the next receive.
-        const limit = Math.min(this.#concurrency - running.size, RECEIVE_MAX);
-        for (const delivery of await this.#receive(name, limit, isFirst ? 0 : POLL_MS, draining)) {
+        for (const delivery of await this.#receive(name, draining)) {
           const job = this.#process(delivery, expired).finally(() => {
-            running.delete(job);
+            this.#jobs.delete(job);
             onJobEnded();
           });
-          running.add(job);
+          this.#jobs.add(job);
         }
       } catch (error) {
-        if (draining.aborted) break;
-        if (isFirst) throw error;
+        if (draining.aborted) return;
+        // A worker outlasts an outage, an expired token and a recreated queue.
         this.#warn(`${messageOf(error)}; trying again`);
         await sleep(RECEIVE_PAUSE_MS, draining).catch(() => {});
       }
     }
-    await Promise.all(running);
-    await this.#release(name);
   }
 
-  async #receive(worker: string, limit: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
+  async #receive(worker: string, signal: AbortSignal): Promise<Delivery[]> {
     const { transport } = this.services;
-    const body = JSON.stringify({ worker, limit, wait_ms: waitMs, lease_ms: this.#leaseMs });
-    const call = { path: transport.queuePath(this.queue, "receive"), body, waitMs };
+    const limit = Math.min(this.#concurrency - this.#jobs.size, RECEIVE_MAX);
+    const body = JSON.stringify({ worker, limit, wait_ms: POLL_MS, lease_ms: this.#leaseMs });
+    const call = { path: transport.queuePath(this.queue, "receive"), body, waitMs: POLL_MS };
     const action = `receive from the queue ${this.queue}`;
     return (await transport.call<{ messages: Delivery[] }>(action, call, signal)).messages;
   }
 
   /** Returns all leases without a failure, including those whose `receive` response has never arrived. */
-  async #release(worker: string): Promise<void> {
+  #release(
+    action: string,
+    worker: string,
+    signal: AbortSignal | undefined,
+    timeoutMs?: number,
+  ): Promise<void> {
     const { transport } = this.services;
     const call = { path: transport.queuePath(this.queue, "release"), body: JSON.stringify({ worker }) };
-    const action = `return the leases of the queue ${this.queue}`;
-    await transport
-      .retry(action, (signal) => transport.attempt(call, signal), undefined, RELEASE_TIMEOUT_MS)
-      .catch((error: unknown) => this.#warn(`${messageOf(error)}; they will expire instead`));
+    return transport.retry(action, (signal) => transport.attempt(call, signal), signal, timeoutMs);
   }
 
   /** Takes a job from its delivery to its settlement. Never rejects. */
   async #process(delivery: Delivery, expired: AbortSignal): Promise<void> {
     const cancellation = new AbortController();
     const job = new Job(this.queue, delivery, cancellation.signal, this.services.sender);
-    const warn = (text: string) =>
-      this.#warn(`job ${job.id} of ${this.queue}, attempt ${job.attempt}: ${text}`);
     const lease = new Lease(this.#settlements, this.queue, delivery, (reason) => {
-      warn(reason.message);
+      this.#warn(reason.message, job);
       cancellation.abort(reason);
     });
     try {
@@ -136,20 +160,12 @@ export class Worker {
         if (lease.isHeld) await this.#reply(job, value, {}, expired);
       } catch (thrown) {
         expired.throwIfAborted();
-        if (!lease.isHeld && thrown === job.signal.reason) return;
-        const { error } = (outcome = outcomeOf(thrown));
-        if (!(thrown instanceof Retry)) warn(thrown instanceof Reject ? `rejected: ${error}` : error);
-        if (lease.isHeld && (outcome.outcome === "dead" || job.attemptsLeft === 0)) {
-          // The caller would otherwise wait for its timeout. It gets no stack trace.
-          const headers = { [REPLY_ERROR]: error.replace(/\n {4}at .*/gs, "") };
-          await this.#reply(job, undefined, headers, expired).catch((error: unknown) =>
-            warn(messageOf(error)),
-          );
-        }
+        if (!lease.isHeld) return;
+        outcome = await this.#fail(job, thrown, expired);
       }
       if (lease.isHeld) await lease.settle(outcome, expired);
     } catch (error) {
-      warn(messageOf(error));
+      this.#warn(messageOf(error), job);
     } finally {
       lease.drop();
     }
@@ -174,6 +190,21 @@ export class Worker {
     });
   }
 
+  /** Reports a failed attempt, and returns its outcome. */
+  async #fail(job: Job, thrown: unknown, signal: AbortSignal): Promise<Outcome> {
+    const outcome = outcomeOf(thrown);
+    const isFinal = outcome.outcome === "dead" || job.attemptsLeft === 0;
+    if (isFinal || !(thrown instanceof Retry)) this.#warn(outcome.error, job);
+    if (isFinal) {
+      // A caller would otherwise wait for its timeout. It gets no stack trace.
+      const headers = { [REPLY_ERROR]: outcome.error.replace(/\n {4}at .*/s, "") };
+      await this.#reply(job, undefined, headers, signal).catch((error: unknown) =>
+        this.#warn(messageOf(error), job),
+      );
+    }
+    return outcome;
+  }
+
   async #reply(job: Job, body: unknown, headers: Record<string, string>, signal: AbortSignal): Promise<void> {
     const address = job.headers["reply-to"];
     if (!address) return;
@@ -185,8 +216,9 @@ export class Worker {
     }
   }
 
-  #warn(text: string): void {
-    this.services.logger.warn(`flotilla: ${text}`);
+  #warn(text: string, job?: Job): void {
+    const subject = job ? `job ${job.id} of ${job.queue}, attempt ${job.attempt}: ` : "";
+    this.services.logger.warn(`flotilla: ${subject}${text}`);
   }
 }
 
