@@ -70,6 +70,7 @@ mkdir -p "$files" "$(dirname "$output")"
 add_source
 add_debian_packages
 add_chart
+"$source/packaging/worker_libraries.sh" "$files"
 add_bill_of_materials
 (cd "$files" && sha256sum -- * >"$work/SHA256SUMS" && mv "$work/SHA256SUMS" .)
 "$source/packaging/sign.sh" "$key" <"$files/SHA256SUMS" >"$files/SHA256SUMS.sig"

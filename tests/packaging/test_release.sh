@@ -5,6 +5,8 @@ before_isolation() {
     git -C "$source" rev-parse HEAD >/dev/null 2>&1 || skip "a release needs a Git checkout"
     HELM=$(conda_tool helm kubernetes-helm)
     export HELM
+    command -v npm >/dev/null || skip "npm is not installed"
+    quietly "$source/packaging/worker_libraries.sh"
     [ -x "$source/build/cyclonedx/bin/pip" ] || quietly python3 -m venv "$source/build/cyclonedx"
     quietly "$source/build/cyclonedx/bin/pip" install --no-compile 'cyclonedx-python-lib[json-validation]==11.12.0'
 }
@@ -30,6 +32,9 @@ quietly cmake --build "$build" --target launcher
 "$source/packaging/release.sh" "$build" release key "$image"
 fails_with 'remove it' "$source/packaging/release.sh" "$build" release key
 [ "$(cd release && sha256sum --check SHA256SUMS | cut -d: -f1)" = "$(LC_ALL=C ls release | grep -v ^SHA256SUMS)" ] || fail "the checksums are incomplete"
+for file in "$name-npm.tgz" "${name/-rc./rc}"{.tar.gz,-py3-none-any.whl}; do # packaging/worker_libraries uses them.
+    [ -s "release/$file" ] || fail "the release lacks $file"
+done
 
 quietly verify_after true
 quietly verify_after 'rm ./*.deb'

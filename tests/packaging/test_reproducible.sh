@@ -4,10 +4,12 @@
 set -euo pipefail
 before_isolation() {
     git -C "$source" rev-parse HEAD >/dev/null 2>&1 || skip "a release needs a Git checkout"
+    command -v npm >/dev/null || skip "npm is not installed"
     [ -d /usr/share/i18n/locales ] || skip "the package locales is not installed"
     "$source/run" build production flotilla flotillad flotilla_shared flotilla_static completions launcher
     FLOTILLA_LIBRAFT=$("$source/packaging/libraft.sh" "$source/build/libraft") # The second build has no network.
-    export FLOTILLA_LIBRAFT
+    export FLOTILLA_LIBRAFT FLOTILLA_LIBRARY_TOOLS=$source/build/library-tools
+    quietly "$source/packaging/worker_libraries.sh"
 }
 . "$(dirname "$0")/podman.sh"
 unset PACKAGE_FOR_TESTS
