@@ -683,6 +683,7 @@ endforeach()
 test(compat/production LONG ALONE NEEDS ${PROGRAMS} flotilla_shared COMMAND compat/production/run --build ${BUILD})
 client_test(compat/tutorial_python compat/tutorial.py python.md)
 client_test(compat/tutorial_spring_boot compat/tutorial.py spring-boot.md)
+client_test(compat/tutorial_typescript compat/tutorial.py typescript.md)
 client_test(compat/management_rabbitmq compat/management/run --rabbitmq)
 client_test(compat/migrate_kafka compat/migrate/kafka.py)
 client_test(compat/migrate_kafka_logins compat/migrate/kafka.py --logins)
@@ -773,6 +774,7 @@ test(packaging/sabotage NEEDS ${PROGRAMS} COMMAND packaging/test_sabotage.sh ${B
 test(packaging/workflow COMMAND packaging/test_workflow.sh ${FLOTILLA_VERSION})
 test(packaging/reproducible LONG HEAVY COMMAND packaging/test_reproducible.sh ${BUILD})
 set_tests_properties(packaging/reproducible PROPERTIES TIMEOUT 10800) # It makes two production builds.
+test(packaging/worker_libraries LONG NEEDS ${PROGRAMS} COMMAND packaging/test_worker_libraries.sh ${BUILD})
 test(packaging/site LONG COMMAND packaging/test_site.py)
 test(packaging/release LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_release.sh ${BUILD})
 # These run ninja, cpack or `cmake --install`, which write to the build directory.
