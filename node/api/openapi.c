@@ -13,9 +13,10 @@ static json_t *describe_parameter(const struct field *f, const char *place)
 
 static json_t *describe_parameters(const struct api_operation *o)
 {
-    static const struct field key = STRING_IN(ARGUMENT_IDEMPOTENCY_KEY, OPTIONAL, 1, IDEMPOTENCY_KEY_MAX,
-                                              "A repeated request with the same key stores nothing, within a "
-                                              "queue's dedup-window, or for a topic within 10 minutes.");
+    static const struct field key =
+        STRING_IN(ARGUMENT_IDEMPOTENCY_KEY, OPTIONAL, 1, IDEMPOTENCY_KEY_MAX,
+                  "A repeated request with the same key stores nothing, within a "
+                  "queue's dedup-window or else 5 minutes, or for a topic within 10 minutes.");
     json_t *list = json_array();
     for (const struct field *f = o->parameters; f != NULL && f->name != NULL; f++)
         json_array_append_new(list, describe_parameter(f, operation_has_in_path(o, f->name) ? "path"

@@ -19,6 +19,7 @@ struct append {
     struct screening screening;
     int64_t producer_id;       /* That of the screened batch. */
     int64_t dedup_window_ms;   /* 0 unless the ids of the batch are checked. */
+    enum id_kind id_kind;      /* The set of ids with which they are compared. */
     struct topic_append topic; /* A private log uses only its batch. */
     struct stream_call confirmation;
     struct dedup_check check;
@@ -118,6 +119,18 @@ static void on_checked(struct id_search *search)
     release_appends(a->engine);
 }
 
+/* Idempotency keys have their own set of ids, because one set has only one window. */
+static void select_ids(const struct queue_engine *e, struct append *a, int64_t requested_ms)
+{
+    /* Either node's metadata may be the newer one. */
+    a->dedup_window_ms = max_i64(requested_ms, e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0);
+    a->id_kind = ID_OF_MESSAGE;
+    if (a->dedup_window_ms == 0 && requested_ms == APPEND_WINDOW_OF_KEYS) {
+        a->dedup_window_ms = engine_key_window_ms(e);
+        a->id_kind = ID_OF_REQUEST;
+    }
+}
+
 void appends_receive(struct queue_engine *e, const struct recipient *from,
                      const Flotilla__QueueAppend *request, const struct slice *batch)
 {
@@ -135,9 +148,7 @@ void appends_receive(struct queue_engine *e, const struct recipient *from,
         a->req.screen = &a->topic.screen;
         a->req.chain_owner = (struct chain_owner){request->name_check, request->ticket};
     }
-    /* Either node's metadata may be the newer one. */
-    a->dedup_window_ms =
-        max_i64(request->dedup_window_ms, e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0);
+    select_ids(e, a, request->dedup_window_ms);
     a->req.data = e;
     a->engine = e;
     a->from = *from;
@@ -145,7 +156,7 @@ void appends_receive(struct queue_engine *e, const struct recipient *from,
     list_push(&e->appends, &a->node);
     list_push(&e->held, &a->held_node);
     a->is_checked = a->dedup_window_ms <= 0 ||
-                    dedup_check_start(engine_dedup(e, ID_OF_MESSAGE), &a->check, batch, on_checked);
+                    dedup_check_start(engine_dedup(e, a->id_kind), &a->check, batch, on_checked);
     release_appends(e);
 }
 
@@ -180,8 +191,7 @@ static int screen_append(struct queue_engine *e, struct append *a, const struct 
     const struct queue_log *log = e->replica.log;
     bool has_conditions = a->topic.screen.conditions.size > 0 || a->topic.screen.is_done;
     if (a->dedup_window_ms > 0) {
-        int status =
-            dedup_admit(e->dedup[ID_OF_MESSAGE], a->dedup_window_ms, header, &a->check, &a->screening);
+        int status = dedup_admit(e->dedup[a->id_kind], a->dedup_window_ms, header, &a->check, &a->screening);
         if (status == ERR_QUEUE_FULL && has_conditions)
             screening_defer_repeated_ids(&a->screening);
         if (status != 0)
@@ -222,8 +232,9 @@ const struct bytes *appends_tied_entry(void *data)
     const struct queue_engine *e = data;
     if (e->has_admitted_key)
         return dedup_entry(e->dedup[ID_OF_REQUEST]);
-    return e->screened != NULL && e->screened->dedup_window_ms > 0 ? dedup_entry(e->dedup[ID_OF_MESSAGE])
-                                                                   : NULL;
+    return e->screened != NULL && e->screened->dedup_window_ms > 0
+               ? dedup_entry(e->dedup[e->screened->id_kind])
+               : NULL;
 }
 
 void appends_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
@@ -243,7 +254,7 @@ void appends_batch_proposed(void *data, const struct batch_header *header, const
     if (e->has_admitted_key && header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_marker(header))
         dedup_proposed(e->dedup[ID_OF_REQUEST], header->base_offset);
     else if (is_screened && a->dedup_window_ms > 0)
-        dedup_proposed(e->dedup[ID_OF_MESSAGE], header->base_offset);
+        dedup_proposed(e->dedup[a->id_kind], header->base_offset);
     bool has_verdicts = is_screened && a->screening.verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
         leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);

@@ -153,6 +153,11 @@ struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind)
     return e->dedup[kind];
 }
 
+int64_t engine_key_window_ms(const struct queue_engine *e)
+{
+    return e->replica.log->is_private ? QUEUE_KEY_WINDOW_MS : TOPIC_KEY_WINDOW_MS;
+}
+
 static int restore_ids(struct queue_engine *e, enum id_kind kind, const void *state, size_t size)
 {
     return size > 0 || e->dedup[kind] != NULL ? dedup_restore(engine_dedup(e, kind), state, size) : 0;
@@ -475,7 +480,7 @@ static int64_t current_dedup_window_ms(void *data, enum id_kind kind)
         runtime->role(runtime->data) != ROLE_PRIMARY)
         return INT64_MAX;
     if (kind == ID_OF_REQUEST)
-        return DEDUP_KEY_WINDOW_MS;
+        return engine_key_window_ms(e);
     if (e->replica.log->is_private) {
         if (e->leader == NULL || !leader_has_queues(e->leader))
             return INT64_MAX;

@@ -28,6 +28,7 @@ struct queue_engine {
 
 void engine_wake(void *engine); /* Wakes the leader, if there is one. */
 struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind); /* Creates it on first use. */
+int64_t engine_key_window_ms(const struct queue_engine *e);            /* The window of ID_OF_REQUEST. */
 void engine_send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result);
 
 /* ---- appends.c ---- */

@@ -191,7 +191,7 @@ void dedup_check_close(struct dedup_check *check)
 struct facts {
     const struct batch_header *header;
     struct window window;
-    int64_t capacity; /* For new ids. */
+    int64_t capacity;     /* For new ids. */
     int64_t searched_end; /* See struct dedup_check. */
     bool has_search_failed;
 };
@@ -399,7 +399,7 @@ int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch
                     const struct slice *batch)
 {
     const struct facts c =
-        begin_batch(d, DEDUP_KEY_WINDOW_MS, header, req->key.end_offset, req->key.has_failed);
+        begin_batch(d, TOPIC_KEY_WINDOW_MS, header, req->key.end_offset, req->key.has_failed);
     uint64_t key = htobe64((uint64_t)header->producer_id);
     struct recent_id id = id_of(&key, sizeof key), found = id;
     found.offset = req->key.offset;

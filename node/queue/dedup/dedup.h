@@ -8,13 +8,11 @@
 #ifndef QUEUE_DEDUP_DEDUP_H
 #define QUEUE_DEDUP_DEDUP_H
 
+#include "node/queue/dedup/id_check.h"
 #include "node/queue/dedup/id_index.h"
 #include "node/queue/stream/screening.h"
 
-enum {
-    DEDUP_SWEEP_MS = 10000, /* The interval at which a log without appends checks for expired ids. */
-    DEDUP_KEY_WINDOW_MS = 10 * 60 * 1000,
-};
+enum { DEDUP_SWEEP_MS = 10000 }; /* The interval at which a log without appends checks for expired ids. */
 
 /* Returns the log's window: 0 if it has none, or INT64_MAX while no id may expire. */
 typedef int64_t dedup_window_fn(void *data, enum id_kind kind);

@@ -167,6 +167,21 @@ struct route_target route_to_topic(const struct route_request *r, const struct t
                                  .dedup_window_ms = dedup_window(r, topic->config.dedup_window_ms)};
 }
 
+/* Makes a queue without a window check the id of a message that needs it. */
+static void imply_window(const struct route_request *r, struct route_target *t)
+{
+    const enum queue_storage storage = t->queue->storage;
+    if (r->needs_dedup) {
+        t->id_check = ID_CHECK_DEMANDED;
+        t->dedup_window_ms = storage == QUEUE_TRANSIENT ? IMPLIED_TRANSIENT_WINDOW_MS : IMPLIED_WINDOW_MS;
+        if (storage == QUEUE_STREAM && t->rule == ROUTE_NO_RULE)
+            t->rule = ROUTE_DEDUP;
+    } else if (r->has_idempotency_key) {
+        t->id_check = ID_CHECK_KEY;
+        t->dedup_window_ms = storage == QUEUE_STREAM ? TOPIC_KEY_WINDOW_MS : QUEUE_KEY_WINDOW_MS;
+    }
+}
+
 struct route_target route_to_queue(const struct route_request *r, const struct queue_meta *q,
                                    int64_t exchange_delay_ms)
 {
@@ -176,17 +191,15 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
     const int64_t window_ms = stream != NULL ? stream->config.dedup_window_ms : q->settings.dedup_window_ms;
     struct route_target t = {.queue = q,
                              .rule = check_queue(r, q, stream, is_held),
-                             .partition = choose_partition(r, queue_partition_count(r->metadata, q),
-                                                           window_ms > 0 || r->needs_dedup),
+                             .partition =
+                                 choose_partition(r, queue_partition_count(r->metadata, q),
+                                                  window_ms > 0 || r->needs_dedup || r->has_idempotency_key),
                              .delay_ms = is_held ? exchange_delay_ms : queue_delay_ms(r, q),
                              .is_exchange_delay = is_held,
                              .checks_contract = applies(r, ROUTE_CONTRACT),
                              .dedup_window_ms = dedup_window(r, window_ms)};
-    t.is_window_implied = r->needs_dedup && applies(r, ROUTE_DEDUP) && t.dedup_window_ms == 0;
-    if (t.is_window_implied && stream != NULL && t.rule == ROUTE_NO_RULE)
-        t.rule = ROUTE_DEDUP;
-    if (t.is_window_implied)
-        t.dedup_window_ms = q->storage == QUEUE_TRANSIENT ? IMPLIED_TRANSIENT_WINDOW_MS : IMPLIED_WINDOW_MS;
+    if (t.dedup_window_ms == 0 && applies(r, ROUTE_DEDUP))
+        imply_window(r, &t);
     t.log_id = env_sabotaged(r->env, SABOTAGE_REDRIVEN_TO_TOPIC)
                    ? queue_log_id(r->metadata, q, t.partition)
                    : queue_input_log_id(r->metadata, q, t.partition);

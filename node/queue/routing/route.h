@@ -9,6 +9,7 @@
 
 #include "node/base/buf.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/queue/dedup/id_check.h"
 #include "proto/error.h"
 #include "proto/queue/obstacle.h"
 
@@ -73,6 +74,7 @@ struct route_request {
     int64_t time_ms;                /* Its timestamp as a cluster time, or 0 if they are equal. */
     bool has_delay;                 /* The sender has chosen a delay, even if that is 0. */
     bool needs_dedup;               /* A queue without a window must check the id too. */
+    bool has_idempotency_key;       /* As in struct publication. */
 };
 
 enum route_verdict {
@@ -90,8 +92,8 @@ struct route_target {
     int64_t delay_ms;        /* If not 0, the copy is due so long after the record's timestamp. */
     bool is_exchange_delay;  /* That delay is an exchange's, so the copy needs exchange_delay_mark. */
     int64_t dedup_window_ms; /* 0 unless the log must check the message's id. */
-    bool is_window_implied;  /* That window is not a setting of the queue. */
-    bool checks_contract;    /* If the queue has a contract, the message must pass that too. */
+    enum id_check id_check;
+    bool checks_contract; /* If the queue has a contract, the message must pass that too. */
 };
 
 /* The result, and the memory that routing reuses. Start with a zeroed struct. */

@@ -56,7 +56,7 @@ struct outgoing_batch {
     Flotilla__QueueAppend append;
     bool is_for_all_queues;
     bool may_block;
-    bool is_window_implied; /* As in struct append_target, for all of its records. */
+    enum id_check id_check; /* That of all its records. */
     bool is_closed;         /* No message may be added. */
     bool was_sent;          /* Its present records have been sent before. */
     bool was_repeated;
@@ -363,7 +363,7 @@ static void defer(struct outgoing_batch *b, size_t first, size_t end)
 {
     struct outgoing_batch *later = add_batch(b->appender, &b->node, b->may_block);
     later->append.dedup_window_ms = b->append.dedup_window_ms;
-    later->is_window_implied = b->is_window_implied;
+    later->id_check = b->id_check;
     later->is_for_all_queues = b->is_for_all_queues;
     for (size_t i = first; i < end; i++)
         req_array_push(&later->reqs,
@@ -723,9 +723,8 @@ static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
 static bool has_room(const struct outgoing_batch *b, const struct append_target *target, size_t size)
 {
     size_t total = batch_builder_size(&b->builder) + size;
-    return !b->is_closed && b->is_window_implied == target->is_window_implied &&
-           b->reqs.count < BATCH_RECORDS_MAX && total + b->conditions.size <= BATCH_TARGET_BYTES &&
-           total <= target->max_batch_bytes;
+    return !b->is_closed && b->id_check == target->id_check && b->reqs.count < BATCH_RECORDS_MAX &&
+           total + b->conditions.size <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
 }
 
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
@@ -758,8 +757,9 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
             env_timer_start(r->env, &a->sweep, sweep_interval_ns(a), on_sweep);
     }
     if (target->dedup_window_ms > 0)
-        b->append.dedup_window_ms = target->dedup_window_ms;
-    b->is_window_implied = target->is_window_implied;
+        b->append.dedup_window_ms =
+            target->id_check == ID_CHECK_KEY ? APPEND_WINDOW_OF_KEYS : target->dedup_window_ms;
+    b->id_check = target->id_check;
     b->is_for_all_queues |= target->is_for_all_queues;
     add_record(b, record, &target->conditions);
     req_array_push(&b->reqs, (struct entry){req, .record = original_in_batch(b->reqs.count)});

@@ -1,11 +1,12 @@
 /* An appender appends the messages of all of this node's publishers to one queue log, in order and exactly
  * once. It merges the messages of a loop iteration into one batch, and sends its batches as an idempotent
- * producer (node/partition/producers/producer_state.h). It exists until its log is deleted, because it owns the
- * sequence numbers.
+ * producer (node/partition/producers/producer_state.h). It exists until its log is deleted, because it owns
+ * the sequence numbers.
  */
 #ifndef SERVICE_QUEUE_ROUTER_APPENDER_H
 #define SERVICE_QUEUE_ROUTER_APPENDER_H
 
+#include "node/queue/dedup/id_check.h"
 #include "node/service/queue_router/log_client.h"
 #include "proto/queue/stream_record.h"
 
@@ -14,10 +15,10 @@ struct append_outcome {
     const char *text; /* Explains an error. */
     enum stream_rejection rejection;
     bool is_duplicate;
-    bool is_dead_letter; /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
-    bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
-    bool may_be_stored;  /* With is_log_deleted: the outcome of an attempt is unknown. */
-    int64_t offset;      /* As in struct publish_result. */
+    bool is_dead_letter;     /* With ERR_QUEUE_FULL: the queue has stored the message to dead-letter it. */
+    bool is_log_deleted;     /* The message succeeded only in the sense of appenders_check_logs. */
+    bool may_be_stored;      /* With is_log_deleted: the outcome of an attempt is unknown. */
+    int64_t offset;          /* As in struct publish_result. */
     uint64_t original_nonce; /* Likewise. */
     /* The queue, if the error follows from its own settings or its owner's quota (declines.h). Otherwise 0.
      */
@@ -46,7 +47,7 @@ struct append_target {
     size_t max_batch_bytes;
     bool is_screened;        /* See queue_settings_screen_publishes. */
     int64_t dedup_window_ms; /* 0 unless the log must check the message's id. */
-    bool is_window_implied;  /* The queue has no window, so the ids of its other messages must not count. */
+    enum id_check id_check;
 
     /* These fields apply only to a topic. */
     bool is_for_all_queues; /* Every attached queue that this node knows must get the message. */
@@ -54,7 +55,7 @@ struct append_target {
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
     bool
         is_exchange_delay; /* `delay_ms` is that of a delayed exchange instead, and the copy gets its mark. */
-    const struct subscription *wrapped_for;  /* If not NULL, the copy has its envelope. */
+    const struct subscription *wrapped_for; /* If not NULL, the copy has its envelope. */
     bool is_for_subscription;
     bool scopes_id;                          /* See fan_out_scope_id. */
     const struct subscription *redriven_for; /* See fan_out_redriven_id. */

@@ -80,7 +80,8 @@ static void publish(struct submit_req *req)
     if (req->idempotency_key != NULL)
         add_header(&headers, HEADER_MESSAGE_ID, req->address.id);
 
-    struct publication publication = {"", req->queue, .record = req->record, .is_mandatory = true};
+    struct publication publication = {"", req->queue, .record = req->record, .is_mandatory = true,
+                                      .has_idempotency_key = req->idempotency_key != NULL};
     publication.record.headers = (const struct record_header *)headers.data;
     publication.record.header_count = headers.size / sizeof(struct record_header);
     const struct publisher_options options = {req->vhost, req->timeout_ms, .data = req,
@@ -218,9 +219,6 @@ void request_submit(const struct session *session, struct submit_req *req,
     req->cb = cb;
     async_begin(&req->async, &submit_type, session->service->env);
     session_init_charged(&req->internal, session);
-    if (req->idempotency_key != NULL)
-        queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);
-    else
-        queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
+    queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
     async_submitted(&req->async);
 }

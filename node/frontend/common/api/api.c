@@ -341,7 +341,8 @@ static void on_abandoned(struct http_response *response)
 
 static bool carries_messages(const struct api_operation *operation)
 {
-    return operation->messages != NULL || operation->takes_idempotency_key || operation->is_stream;
+    return operation->messages != NULL || operation->takes_idempotency_key || operation->is_stream ||
+           schema_find(operation->body, "messages") != NULL;
 }
 
 /* Selects and returns the user whose shares and turns apply. */

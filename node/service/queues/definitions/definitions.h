@@ -89,10 +89,6 @@ void queue_find(const struct session *session, struct definition_req *req, const
 /* Works like queue_find, but skips the gate. It is for the API, whose operations have their own rule. */
 void queue_find_ungated(const struct session *session, struct definition_req *req, const char *vhost,
                         const char *name, enum acl_operation operation, definition_cb cb);
-/* Finds a queue for a publisher that relies on the removal of duplicates. Fails like queue_find, or with
- * ERR_UNSUPPORTED if the queue has no dedup-window. */
-void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,
-                              const char *name, definition_cb cb);
 void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
                  const char *name, const struct queue_setting *changes, size_t count, definition_cb cb);
 /* Works like queue_alter, which is for SETTINGS_OF_PROTOCOL. */

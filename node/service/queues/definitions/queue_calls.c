@@ -698,24 +698,6 @@ void queue_find_ungated(const struct session *session, struct definition_req *re
     definition_op_start(session, req, &call, cb);
 }
 
-static int evaluate_find_deduplicating(struct definition_op *op)
-{
-    const struct queue_meta *q;
-    int rc = find_queue(op, op->operation, &q);
-    if (rc != 0 || q->settings.dedup_window_ms != QUEUE_NO_LIMIT)
-        return rc;
-    return op_confirm(
-        op, op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window"));
-}
-
-void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,
-                              const char *name, definition_cb cb)
-{
-    const struct definition_op call = {evaluate_find_deduplicating, "queue", vhost, name,
-                                       .operation = ACL_WRITE};
-    definition_op_start(session, req, &call, cb);
-}
-
 static int check_changes(struct definition_op *op, const struct queue_meta *q)
 {
     struct queue_setting all[2 * QUEUE_SETTINGS_MAX];

@@ -429,7 +429,8 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
                                                         .exchange = publication->exchange,
                                                         .record = &placement->admitted},
                                               .record = &placement->record,
-                                              .has_delay = publication->has_delay},
+                                              .has_delay = publication->has_delay,
+                                              .has_idempotency_key = publication->has_idempotency_key},
                                   .placement = placement};
     bytes_clear(&p->contracts);
     int status = attempt_check_message(&a);

@@ -72,7 +72,7 @@ int attempt_add_target(struct placement_attempt *a, const struct route_target *r
                                    .delay_ms = routed->delay_ms,
                                    .is_exchange_delay = routed->is_exchange_delay,
                                    .dedup_window_ms = routed->dedup_window_ms,
-                                   .is_window_implied = routed->is_window_implied,
+                                   .id_check = routed->id_check,
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
     int status = q->storage == QUEUE_STREAM
                      ? attempt_fit_to_topic(a, metadata_topic_by_id(a->metadata, q->topic_id), &target)

@@ -56,6 +56,9 @@ struct publication {
     /* HEADER_DEDUP_ID applies also in a queue without dedup-window, and a duplicate fails its transaction.
      * An exchange rejects the message, unless it is a FIFO topic. */
     bool needs_dedup;
+    /* The message's id is an idempotency key. A queue without dedup-window then drops a repetition too, for
+     * QUEUE_KEY_WINDOW_MS. It has no effect with `topic`. */
+    bool has_idempotency_key;
     size_t own_header_count; /* The node, and not its client, has written this many of the last headers. */
     /* If true, HEADER_USER is a property of the protocol, so a wrong one fails instead of being removed. */
     bool has_user_property;
@@ -102,7 +105,7 @@ struct publisher_options {
     uint64_t timeout_ms; /* Limit on the wait for a message's outcome; 0 means none. */
     /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
     bool stops_at_error;
-    bool skips_quota; /* Set if another call has already charged each message. */
+    bool skips_quota;      /* Set if another call has already charged each message. */
     bool is_transactional; /* The messages are diverted into a transaction. */
     /* If true, the report of a message for a topic waits only for earlier messages for that topic. */
     bool orders_by_topic;
