@@ -17,6 +17,12 @@ struct node_address {
  * must then treat the node as unavailable to this client. */
 struct node_address service_node_address(const struct session *session, uint32_t node_id,
                                          const char *protocol);
+/* Returns the listener from which that address comes, or NULL. It is valid as long as the host. */
+const Flotilla__ListenerRecord *service_node_listener(const struct session *session, uint32_t node_id,
+                                                      const char *protocol);
+/* Returns false while this node is stopping or cut off from the majority, so that clients should use another.
+ */
+bool service_is_ready_for_clients(const struct service *s);
 /* Returns all listeners of a node, for administration; none if the node has not published a list. The array
  * is valid until control returns to the event loop. */
 Flotilla__ListenerRecord *const *service_node_listeners(const struct session *session, uint32_t node_id,

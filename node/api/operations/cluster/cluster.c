@@ -1,11 +1,15 @@
-/* The operation that describes the cluster's health, from the reports of all reachable nodes. */
+/* The operations that describe the cluster: its health, from the reports of all reachable nodes, and the
+ * addresses for clients. */
 #include "node/api/operations.h"
 #include "node/config/config.h"
 #include "node/monitor/status_report.h"
+#include "node/service/addresses.h"
+#include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
 #include "proto/cluster_health.h"
 #include "proto/security/base64.h"
 #include <stdio.h>
+#include <string.h>
 
 enum { REPORT_ARENA_BYTES = 1 << 20, REPORTS_ARENA_BYTES = 32 << 20 };
 
@@ -196,8 +200,40 @@ static void get_cluster(struct api_call *call)
     query_node(call, call->service->config->node_id, false);
 }
 
+/* ---- the addresses for clients ---- */
+
+static const struct field endpoints_fields[] = {
+    STRING("urls", REQUIRED | LIST,
+           "The URLs of the live nodes, on the listeners with the name of this one."),
+    BOOLEAN("ready", REQUIRED, "False while this node is stopping or has no contact with a majority."),
+    {0},
+};
+
+/* Reads only this node's memory, because clients take a late response as a sign that the node is frozen. */
+static void get_endpoints(struct api_call *call)
+{
+    const struct service *s = call->service;
+    struct node_view *hosts = api_allocate(call, view_max_nodes(s) * sizeof(*hosts));
+    const size_t count = view_hosts(s, hosts);
+    json_t *urls = json_array();
+    for (size_t i = 0; i < count; i++) {
+        const Flotilla__ListenerRecord *e =
+            hosts[i].is_alive ? service_node_listener(call->session, hosts[i].live_node_id, PROTOCOL_HTTP)
+                              : NULL;
+        if (e != NULL)
+            json_array_append_new(urls,
+                                  json_sprintf(strchr(e->host, ':') != NULL ? "%s://[%s]:%u" : "%s://%s:%u",
+                                               (int)e->security == LISTENER_PLAINTEXT ? "http" : "https",
+                                               e->host, (unsigned)e->port));
+    }
+    api_respond(call, json_pack("{so sb}", "urls", urls, "ready", service_is_ready_for_clients(s)));
+}
+
 const struct api_operation cluster_operations[] = {
     {"getCluster", "GET", "/v1/cluster", "Describe the nodes and their health", "monitor on the cluster",
      .result = cluster_fields, .gate = API_GATE_NONE, .run = get_cluster},
+    {"getEndpoints", "GET", "/v1/endpoints",
+     "List the URLs of the live nodes, and check that this one is ready", "none", .result = endpoints_fields,
+     .gate = API_GATE_NONE, .run = get_endpoints},
     {0},
 };
