@@ -47,7 +47,9 @@ struct api_operation {
     bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
     /* True if a POST may be repeated after a lost response. All other methods may. */
     bool is_idempotent;
-    bool is_read; /* True if a POST changes nothing. It may then be repeated too. */
+    /* True if characters that no string may have are replaced in the body, instead of failing the request. */
+    bool repairs_text;
+    bool is_read;         /* True if a POST changes nothing. It may then be repeated too. */
     bool moves_positions; /* True if it moves the offsets of a group, or the starts of partitions. */
     enum api_gate gate;
     /* The error by which a repeated call shows that its first attempt has succeeded, or 0. */
@@ -77,8 +79,8 @@ struct api_call {
     const struct session *session;
     struct service *service;
     const struct monitoring *monitoring;
-    json_t *arguments; /* The parameters and the members of the body. */
-    bool is_relayed;   /* True if another node has passed the call on. */
+    json_t *arguments;     /* The parameters and the members of the body. */
+    bool is_relayed;       /* True if another node has passed the call on. */
     bool may_quote_secret; /* During `done`: the flag of the error that api_fail_from has reported. */
 
     void *state; /* For the operation. */

@@ -30,6 +30,7 @@
     X(KEY_NOT_REPLICATED, "only the leader remembers an idempotency key")                                    \
     X(SETTLEMENT_MISDIRECTED, "a receipt settles the message after its own")                                 \
     X(DETACHED_LEASE_REVOKED, "a new leader ends the leases that have no holder")                            \
+    X(LATE_ACK_CONFIRMED, "a late acknowledgement succeeds although its message has left the queue")         \
     X(LOST_LEASE_CONFIRMED, "a settlement is confirmed although its lease has ended")                        \
     X(EVENT_SKIPPED, "an event's id resumes its stream one record too late")                                 \
     X(CANCEL_NOT_RELAYED, "the cancellation of a relayed request is not passed on")                          \

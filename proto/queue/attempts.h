@@ -13,6 +13,9 @@
  * and may have crashed. Clients cannot send it. */
 #define OUTCOME_UNRESPONSIVE ((enum message_outcome)(OUTCOME_UNSENT + 1))
 
+/* A leader's response to the settlement of a detached lease. */
+enum settlement_verdict { SETTLEMENT_APPLIED = 0, SETTLEMENT_LOST = 1, SETTLEMENT_REPEATED = 2 };
+
 enum { ATTEMPTS_LIMITED = 5 }; /* The number of different limits. */
 
 /* Returns the number of suspects, including this one, that a consumer may get together: 256, 64, 16, 4 and 1

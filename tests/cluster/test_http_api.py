@@ -461,6 +461,45 @@ def check_transactions(c, nodes):
     api("GET", "/transactions/other", status=404)
 
 
+def check_late_and_repeated_settlements(c, nodes):
+    def receive(count, **options):
+        for _ in range(count):
+            nodes[0]("POST", "/queues/once/messages", {"value": "x"})
+        messages = []
+        eventually(lambda: messages.extend(nodes[1]("POST", "/queues/once/receive", {"limit": 9, **options})["messages"]) or len(messages) == count)
+        return messages
+
+    def settle(messages, *settlements):
+        body = {"settlements": [{"receipt": m["receipt"], **s} for m, s in zip(messages, settlements, strict=True)]}
+        return [r.get("result") or r["problem"]["code"] for r in nodes[2]("POST", "/queues/once/settlements", body)["results"]]
+
+    def counts(*names):
+        return [nodes[0]("GET", "/queues/once")[name] for name in names]
+
+    nodes[0]("PUT", "/queues/once", {"settings": {"max-attempts": "1", "partitions": "3", "lease": "10m"}})
+    [late] = receive(1, lease_ms=50)
+    assert (late["lease_ms"], late["attempts_left"]) == (50, 0)
+    eventually(lambda: counts("dead_lettered") == [1])
+    outcomes = [{"outcome": outcome} for outcome in ("done", "retry", "release", "dead", "extend")]
+    assert settle([late] * 5, *outcomes) == ["lease_lost"] * 5
+
+    errors = "\0 \udc80 \ud83d\ude00 \\u0000 \ud83d", "\u00e9" * 100000
+    held = receive(4, worker="w")
+    settlements = {}, *({"outcome": "dead", "error": error} for error in errors), {"outcome": "extend", "delay_ms": 1}
+    assert settle([*held, {"receipt": "x"}], *settlements, {}) == ["settled"] * 4 + ["invalid_argument"]
+    assert settle(held, *settlements) == ["already_settled"] * 3 + ["settled"]
+    eventually(lambda: len(nodes[0]("GET", "/queues/once.dead/messages")["messages"]) == 3)
+    texts = {h["value"] for m in nodes[0]("GET", "/queues/once.dead/messages")["messages"] for h in m["headers"] if h["name"] == "flotilla-dead-error"}
+    assert texts > {"\ufffd \ufffd \U0001f600 \\u0000 \ufffd", "\u00e9" * 512}, texts
+
+    receive(8, worker="w")
+    [other] = receive(1, worker="other")
+    assert other["lease_ms"] == 600000 and counts("in_flight") == [10]
+    for node in nodes[2], nodes[0]:
+        node("POST", "/queues/once/release", {"worker": "w"}, 204)
+        assert counts("ready", "in_flight", "dead_lettered") == [9, 1, 3]
+
+
 def check_receive_and_settle(c, nodes):
     def receive(node, **options):
         return nodes[node]("POST", "/queues/jobs/receive", options)["messages"]
@@ -483,7 +522,7 @@ def check_receive_and_settle(c, nodes):
     assert settle(2, first, 409, queue="other")["code"] == "lease_lost"
     settle(2, first, outcome="extend", delay_ms=60000)
     settle(0, first, outcome="retry", delay_ms=0)
-    assert settle(1, first, 409, outcome="retry")["code"] == "lease_lost"
+    assert settle(1, first, outcome="retry") == {"result": "already_settled"}
     [second] = receive(2, wait_ms=10000, lease_ms=100)
     assert (second["value"], second["deliveries"], second["failures"]) == ("a", 2, 1)
     [third] = receive(0, wait_ms=10000)
@@ -715,7 +754,7 @@ def test_open_cluster():
                       check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_tool_runs_any_operation, check_throttle_of_another_node, check_stop_of_another_node,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
-                      check_receive_and_settle, check_attempts, check_monitoring, check_survivors_serve_after_a_kill):
+                      check_late_and_repeated_settlements, check_receive_and_settle, check_attempts, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
 

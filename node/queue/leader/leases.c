@@ -643,14 +643,68 @@ static bool settle_message(struct served_queue *q, const struct holder_id *take,
     return settle_part(q, &(struct settling){&none, part.duration_ms, &outcome, part.deliveries}, &part);
 }
 
-bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
-                            const Flotilla__DetachedSettlement *settlement)
+static void release_worker(struct served_queue *q, uint64_t worker)
 {
-    bool counts = settle_message(q, take, settlement);
-    if (counts && settlement->covers_earlier_messages &&
-        (settlement->outcome == OUTCOME_DONE || settlement->outcome == OUTCOME_DEAD))
-        acknowledge_below(q, settlement->offset);
-    return counts;
+    const struct range *r;
+    while ((r = range_set_seek(&q->state->open, RANGES_BY_WORKER, &(struct range){.worker = worker})) !=
+               NULL &&
+           r->worker == worker) {
+        const struct range lease = *r;
+        Flotilla__QueueSettlement release = FLOTILLA__QUEUE_SETTLEMENT__INIT;
+        release.outcome = OUTCOME_RELEASE;
+        release.delay_ms = RELEASE_WITHOUT_DELAY;
+        const struct settling s = {&(struct holder_id){0}, 0, &release, lease.deliveries};
+        if (lease.prepared_by != 0)
+            disown(q, lease);
+        else
+            end_lease(q, &s, &lease);
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+/* No lease expires before its first deadline. If it has ended by then, its holder has ended it, or an
+ * operator has removed the message. So the leader recognizes a repetition without remembering settled
+ * messages. */
+static bool is_repetition(const struct served_queue *q, const Flotilla__DetachedSettlement *s,
+                          const struct range *r)
+{
+    if (s->outcome == OUTCOME_EXTEND || q->leader->now_ms >= s->deadline_ms)
+        return false;
+    if (r == NULL)
+        return has_left_queue(q->state, s->offset);
+    if (s->outcome == OUTCOME_DONE || s->outcome == OUTCOME_DEAD) /* These two have removed the message. */
+        return s->outcome == OUTCOME_DEAD && r->state == MESSAGE_MOVING;
+    return r->deliveries > s->delivery || (r->deliveries == s->delivery && r->state != MESSAGE_LEASED);
+}
+
+static bool would_shorten(const struct served_queue *q, const Flotilla__DetachedSettlement *s,
+                          const struct range *r)
+{
+    return s->outcome == OUTCOME_EXTEND && is_detached(r) && r->deliveries == s->delivery &&
+           time_after(q->leader->now_ms, s->delay_ms >= 0 ? s->delay_ms : r->duration_ms) < r->time_ms;
+}
+
+enum settlement_verdict leases_settle_detached(struct served_queue *q, const struct holder_id *take,
+                                               const Flotilla__DetachedSettlement *s)
+{
+    if (s->worker != 0) {
+        release_worker(q, s->worker);
+        return SETTLEMENT_APPLIED;
+    }
+    if (s->deadline_ms != 0) {
+        const struct range *r = range_set_at(&q->state->open, s->offset);
+        if (is_repetition(q, s, r))
+            return SETTLEMENT_REPEATED;
+        if (r == NULL && !env_sabotaged(q->leader->log->env, SABOTAGE_LATE_ACK_CONFIRMED))
+            return SETTLEMENT_LOST;
+        if (r != NULL && would_shorten(q, s, r))
+            return SETTLEMENT_APPLIED;
+    }
+    if (!settle_message(q, take, s))
+        return SETTLEMENT_LOST;
+    if (s->covers_earlier_messages && (s->outcome == OUTCOME_DONE || s->outcome == OUTCOME_DEAD))
+        acknowledge_below(q, s->offset);
+    return SETTLEMENT_APPLIED;
 }
 
 size_t leases_acknowledge_adjacent(struct served_queue *q, Flotilla__DetachedSettlement *const *settlements,

@@ -4,6 +4,7 @@
 #define QUEUE_LEADER_LEASES_H
 
 #include "node/queue/leader/served_queue.h"
+#include "proto/queue/attempts.h"
 
 /* Limits each remaining wait to its original duration, because a restore or a reset may have set the time
  * back. Call it at the start of a term. */
@@ -31,10 +32,9 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder);
 /* Takes back the holder's leases among `unsent`, without counting their delivery. */
 void leases_return_unsent(struct served_queue *q, const struct holder_id *holder,
                           const struct range_set *unsent);
-/* Executes a settlement with a valid outcome, and returns false if the lease is lost. OUTCOME_UNSENT applies
- * only to the leases of `take`. */
-bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
-                            const Flotilla__DetachedSettlement *settlement);
+/* Executes a settlement with a valid outcome. OUTCOME_UNSENT applies only to the leases of `take`. */
+enum settlement_verdict leases_settle_detached(struct served_queue *q, const struct holder_id *take,
+                                               const Flotilla__DetachedSettlement *settlement);
 /* Executes the leading settlements that acknowledge consecutive messages of one lease, and returns their
  * number, which may be 0. They share one operation, which all replicas store and apply. `count` is positive.
  */

@@ -69,7 +69,7 @@ static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__Recor
     return last->first + last->count == next->first && last->deliveries == next->deliveries &&
            last->failures == next->failures && last->is_failure_reported == next->is_failure_reported &&
            last->state == next->state && last->due_ms == next->due_ms &&
-           last->base_timestamp_ms == next->base_timestamp_ms &&
+           last->deadline_ms == next->deadline_ms && last->base_timestamp_ms == next->base_timestamp_ms &&
            last->is_log_append_time == next->is_log_append_time;
 }
 
@@ -88,6 +88,7 @@ void output_add_record(struct output *o, const struct cached_record *record, con
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT) {
         run.state = range->state;
         run.due_ms = range->state == MESSAGE_DELAYED || range->state == MESSAGE_READY ? range->time_ms : 0;
+        run.deadline_ms = range->state == MESSAGE_LEASED ? range->time_ms : 0;
     }
     o->payload_bytes += run.size;
 

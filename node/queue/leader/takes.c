@@ -219,7 +219,8 @@ static void settle_next(struct served_queue *q, const struct recipient *from,
     bool is_whole_take = s->outcome == OUTCOME_UNSENT && s->delivery == 0;
     if (is_whole_take)
         return_take(q, &take);
-    bytes_put_u8(verdicts, !is_whole_take && !leases_settle_detached(q, &take, s));
+    bytes_put_u8(verdicts,
+                 (uint8_t)(is_whole_take ? SETTLEMENT_APPLIED : leases_settle_detached(q, &take, s)));
     /* The lease may come from a successor that this leader does not know yet. Only a commit proves that a
      * verdict without an effect is based on the current state. */
     if (s->outcome != OUTCOME_UNSENT && !plan_is_pending(&q->leader->plan))

@@ -4,9 +4,10 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
+#include <string.h>
 
 enum { MESSAGES_MAX = 1000, BACKLOG_MAX = 8, RECEIVE_LIMIT = 3, WAIT_MS = 200, LEASE_MAX_MS = 400 };
-enum { LONG_LEASE_MS = 3000, LONG_LEASE_ONE_IN = 16 };
+enum { LONG_LEASE_MS = 3000, LONG_LEASE_ONE_IN = 16, RELEASE_ONE_IN = 12 };
 
 struct message {
     bool is_confirmed;
@@ -24,6 +25,8 @@ struct worker {
     json_t *deliveries; /* The worker settles the first one. */
     enum outcome outcome;
     bool is_receipt_used, has_long_lease;
+    unsigned receives; /* Each has its own name, so that no release ends a long lease. */
+    bool is_released;  /* This concerns all of `deliveries`. */
 };
 
 struct lease_clients {
@@ -119,27 +122,47 @@ static void check_received(struct caller *c, unsigned status, json_t *body)
         json_array_clear(w->deliveries);
 }
 
+/* A node repeats a settlement after an election, so even a worker's first one may be reported as repeated. */
+static void check_result(const struct worker *w, bool is_repeated)
+{
+    const struct lease_clients *l = w->clients;
+    const struct message *m = &l->messages[number_of(w, 0)];
+    const bool has_ended = w->outcome == DONE ? m->done_ms != 0 : w->is_receipt_used || w->is_released;
+    if (is_repeated ? w->outcome == EXTEND : has_ended)
+        history_fail(l->history, "a receipt of message %d of " LEASE_QUEUE " was accepted twice",
+                     number_of(w, 0));
+}
+
 /* Whatever the outcome, the worker sometimes uses the receipt again. */
 static void check_settled(struct caller *c, unsigned status, json_t *body)
 {
     struct worker *w = c->owner;
     struct lease_clients *l = w->clients;
     struct message *m = &l->messages[number_of(w, 0)];
-    (void)body;
     counters_add(l->cluster->counters, "api_leases_lost", status == 409 && !w->is_receipt_used);
     if (status < 300) {
-        if (w->is_receipt_used && w->outcome != DONE)
-            history_fail(l->history, "a receipt of message %d of " LEASE_QUEUE " was accepted twice",
-                         number_of(w, 0));
-        if (w->outcome == DONE && m->done_ms == 0)
+        const bool is_repeated = strcmp(json_string_value(json_object_get(body, "result")), "settled") != 0;
+        check_result(w, is_repeated);
+        if (w->outcome == DONE && !is_repeated)
             m->done_ms = sim_now_ns(l->cluster->sim) / NS_PER_MS;
-        w->is_receipt_used = w->outcome != EXTEND;
-        counters_add(l->cluster->counters, "api_settlements", 1);
+        w->is_receipt_used |= w->outcome != EXTEND;
+        counters_add(l->cluster->counters, is_repeated ? "api_repeated_settlements" : "api_settlements", 1);
     }
     if (draw(l, 4) > 0) {
         json_array_remove(w->deliveries, 0);
         w->is_receipt_used = false;
     }
+}
+
+static void on_released(struct caller *c, unsigned status, json_t *body)
+{
+    (void)body;
+    ((struct worker *)c->owner)->is_released = status < 300;
+}
+
+static json_t *name_of(const struct worker *w)
+{
+    return json_sprintf("%d.%u", (int)(w - w->clients->workers), w->receives);
 }
 
 static void settle(struct worker *w, struct caller *c)
@@ -161,14 +184,21 @@ static void settle(struct worker *w, struct caller *c)
 
 static void work(struct worker *w, struct caller *c)
 {
+    if (json_array_size(w->deliveries) > 0 && !w->is_released && draw(w->clients, RELEASE_ONE_IN) == 0) {
+        caller_start(c, "releaseWorker", json_pack("{ss so}", "queue", LEASE_QUEUE, "worker", name_of(w)),
+                     on_released);
+        return;
+    }
     if (json_array_size(w->deliveries) > 0) {
         settle(w, c);
         return;
     }
+    w->receives++;
+    w->is_released = false;
     w->has_long_lease = draw(w->clients, LONG_LEASE_ONE_IN) == 0;
     caller_start(c, "receiveMessages",
-                 json_pack("{ss si si si}", "queue", LEASE_QUEUE, "limit", RECEIVE_LIMIT, "wait_ms", WAIT_MS,
-                           "lease_ms",
+                 json_pack("{ss so si si si}", "queue", LEASE_QUEUE, "worker", name_of(w), "limit",
+                           RECEIVE_LIMIT, "wait_ms", WAIT_MS, "lease_ms",
                            w->has_long_lease ? LONG_LEASE_MS : 1 + (int)draw(w->clients, LEASE_MAX_MS)),
                  check_received);
 }

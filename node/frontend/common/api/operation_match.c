@@ -3,7 +3,10 @@
 #include "node/api/operations.h"
 #include "node/frontend/common/api/json_count.h"
 #include "node/frontend/common/http/trace_context.h"
+#include "proto/util/memory.h"
+#include "proto/util/utf8.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The longest parameter is a filter of 1 KiB, and encoding can triple its size. */
@@ -154,6 +157,36 @@ static void remove_quoted_input(json_error_t *error)
         *quotation = '\0';
 }
 
+/* Returns the UTF-16 code unit of an escape sequence \uXXXX, or -1. */
+static long escaped_unit(const char *text)
+{
+    char digits[5] = "";
+    if (strncmp(text, "\\u", 2) != 0 || strnlen(text + 2, 4) < 4)
+        return -1;
+    memcpy(digits, text + 2, 4);
+    return strspn(digits, "0123456789abcdefABCDEF") == 4 ? strtol(digits, NULL, 16) : -1;
+}
+
+/* Parses JSON whose strings have invalid UTF-8, a zero or half a surrogate pair, as the text of an exception
+ * may. */
+static json_t *load_repaired(const void *data, size_t size, json_error_t *error)
+{
+    enum { ESCAPE_SIZE = 6, SURROGATE_MASK = 0xfc00, HIGH = 0xd800, LOW = 0xdc00 };
+    char *text = memory_zalloc(size + 1);
+    memcpy(text, data, size);
+    utf8_repair(text);
+    for (char *at = text; (at = strchr(at, '\\')) != NULL && at[1] != '\0'; at += 2) {
+        const long unit = escaped_unit(at), half = unit & SURROGATE_MASK;
+        if (half == HIGH && (escaped_unit(at + ESCAPE_SIZE) & SURROGATE_MASK) == LOW)
+            at += ESCAPE_SIZE;
+        else if (unit == 0 || half == HIGH || half == LOW)
+            memcpy(at, "\\ufffd", ESCAPE_SIZE);
+    }
+    json_t *body = json_loadb(text, size, JSON_REJECT_DUPLICATES, error);
+    free(text);
+    return body;
+}
+
 /* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}, except
  * where that would store an empty message. */
 static bool add_body(json_t *arguments, const struct api_dialect *dialect, const struct api_operation *o,
@@ -178,6 +211,8 @@ static bool add_body(json_t *arguments, const struct api_dialect *dialect, const
     json_t *body = text->size == 0
                        ? json_object()
                        : json_loadb((const char *)text->data, text->size, JSON_REJECT_DUPLICATES, &error);
+    if (body == NULL && o->repairs_text)
+        body = load_repaired(text->data, text->size, &error);
     if (body == NULL) {
         remove_quoted_input(&error);
         error_set(reason, ERR_INVALID_ARGUMENT, "the body is not a JSON object: line %d, column %d: %s",

@@ -80,6 +80,8 @@ struct lease_receive {
     uint32_t count;
     uint64_t remaining;
     uint64_t undelivered; /* Those of both that have never been delivered before. */
+    uint64_t granted_lease_ms;
+    int64_t max_attempts; /* The queue's setting. */
     /* In a queue of one partition, and without `attempt`: its total of deliveries, including these. */
     uint64_t delivered;
 
@@ -131,6 +133,11 @@ struct lease_settlement {
     bool completes_delivery;
     /* If true, an ended lease is ERR_LEASE_LOST even if an attempt of this settlement may have ended it. */
     bool may_be_late;
+    /* If not 0, the `deadline_ms` of the delivery. The settlement then succeeds only if it takes effect, or
+     * if the lease has ended before that time, which sets `*is_repeated`. OUTCOME_EXTEND never shortens the
+     * lease. */
+    int64_t deadline_ms;
+    bool *is_repeated;
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and
@@ -145,5 +152,9 @@ struct lease_settlement {
  */
 int lease_settle(const struct session *session, const struct lease_settlement *settlement, lease_cb done,
                  void *data);
+/* Releases the leases of the user's receives with this `worker`, in all partitions. It works like
+ * lease_settle, and reports the first error of any partition. */
+int lease_release_worker(const struct session *session, uint64_t queue_id, const char *worker, lease_cb done,
+                         void *data);
 
 #endif

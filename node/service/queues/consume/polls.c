@@ -28,6 +28,7 @@ struct taken_run {
     uint64_t take;
     struct record_run run;
     uint32_t delivery, failures;
+    int64_t deadline_ms;
     uint64_t sequence; /* Of its first message if a position settles it, and otherwise 0. */
     struct slice bytes;
 };
@@ -187,7 +188,8 @@ static void settle_delivered(struct lease_poll *poll, const struct taken_run *ru
 static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, bool *is_wanted)
 {
     struct run_reader reader = {0};
-    struct delivery d = {.failures = run->failures, .owner = run->bytes.owner};
+    struct delivery d = {
+        .failures = run->failures, .owner = run->bytes.owner, .deadline_ms = run->deadline_ms};
     size_t bytes = 0;
     run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
     while (run_reader_next(&reader, &d.record) > 0) {
@@ -210,6 +212,8 @@ static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, 
 static void deliver(struct lease_poll *poll)
 {
     const struct lease_client *c = poll->client;
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(c->router), c->queue_id);
+    poll->req->max_attempts = q != NULL ? q->settings.max_attempts : QUEUE_NO_LIMIT;
     poll->req->count = poll->messages;
     LIST_FOR_EACH (node, &poll->runs) {
         const struct taken_run *run = LIST_ITEM(node, struct taken_run, node);
@@ -319,6 +323,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
                                           (uint8_t)wire->time_fraction},
                                   .delivery = wire->deliveries,
                                   .failures = wire->failures,
+                                  .deadline_ms = wire->deadline_ms,
                                   .sequence = result->settles_by_position ? sequence : 0,
                                   .bytes = slice_sub(*payload, at, wire->size)};
         list_push(&poll->runs, &run->node);
@@ -441,9 +446,9 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.is_visibility = poll->req->is_visibility;
     take.attempt = poll->req->attempt;
     take.isolates_attempts = poll->req->isolates_attempts;
-    take.worker = worker_gate_id(poll->gate);
+    take.worker = worker_id_of(&poll->session, poll->req->worker);
     take.client_user = poll->session.user;
-    take.client_name = poll->session.client_id;
+    take.client_name = (char *)(uintptr_t)taker_of(poll).client_id;
     take.client_address = poll->session.peer;
     take.has_others = poll->messages > 0;
     /* With several logs, a poll could keep a result through an election, and deliver it after the report. */
@@ -718,6 +723,7 @@ static int start_poll(const struct session *session, struct lease_receive *req)
     req->poll = poll;
     async_watch_begin(r->env, poll);
     req->count = 0;
+    req->granted_lease_ms = poll->lease_ms;
     req->remaining = req->undelivered = 0;
     wake(poll);
     return 0;

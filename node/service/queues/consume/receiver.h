@@ -28,6 +28,7 @@ struct delivery {
     bool is_alone;        /* This last attempt must not share a batch (proto/queue/attempts.h). */
     struct record record; /* Valid during the callback. */
     struct buf *owner; /* Holds the record's bytes. A reference lets the frontend send them without a copy. */
+    int64_t deadline_ms; /* Only of a detached lease: its end, in the cluster's time. */
 };
 
 /* Consecutive messages with the same delivery number, which are not decoded. */

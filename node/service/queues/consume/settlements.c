@@ -2,7 +2,9 @@
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/consume/lease_client.h"
+#include "node/service/queues/consume/worker_gate.h"
 #include "node/session/pools.h"
+#include "proto/queue/attempts.h"
 #include "proto/queue/profile.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -22,6 +24,7 @@ struct settlement {
     void *data;
     struct fair_hold hold; /* Closed for a return. */
     int64_t *held_ms;      /* May be NULL. It is valid until `done` has run. */
+    bool *is_repeated;     /* Likewise. */
     bool may_be_late;
 };
 
@@ -92,7 +95,8 @@ void settlements_fail(struct lease_partition *p, int status)
 /* A repeated settlement that returns its message may find the lease ended by its own first attempt. */
 static int status_of_loss(const struct settle_batch *b, const struct settlement *s)
 {
-    bool is_repeatable = s->wire.outcome == OUTCOME_DONE || s->wire.outcome == OUTCOME_EXTEND;
+    bool is_repeatable =
+        (s->wire.outcome == OUTCOME_DONE && s->wire.deadline_ms == 0) || s->wire.outcome == OUTCOME_EXTEND;
     return b->attempts == 1 || is_repeatable || s->may_be_late ? ERR_LEASE_LOST : ERR_OUTCOME_UNKNOWN;
 }
 
@@ -116,7 +120,10 @@ static void on_settled(struct log_request *request, const Flotilla__QueueResult 
         if (s->held_ms != NULL && s->done != NULL)
             *s->held_ms = reported < result->n_held_ms ? result->held_ms[reported] : -1;
         reported += s->held_ms != NULL;
-        bool is_lost = result->verdicts.data[i] != 0 && !env_sabotaged(r->env, SABOTAGE_LOST_LEASE_CONFIRMED);
+        if (s->is_repeated != NULL && s->done != NULL)
+            *s->is_repeated = result->verdicts.data[i] == SETTLEMENT_REPEATED;
+        bool is_lost = result->verdicts.data[i] == SETTLEMENT_LOST &&
+                       !env_sabotaged(r->env, SABOTAGE_LOST_LEASE_CONFIRMED);
         r->counters.late_settlements += is_lost && s->wire.outcome != OUTCOME_UNSENT;
         report(s, is_lost ? status_of_loss(b, s) : 0);
     }
@@ -250,7 +257,11 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     uint32_t index;
     if (!queue_logs_find(&c->logs, message->partition, message->offset, &index))
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
-    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, .held_ms = settlement->held_ms,
+    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT,
+                           done,
+                           data,
+                           .held_ms = settlement->held_ms,
+                           .is_repeated = settlement->is_repeated,
                            .may_be_late = settlement->may_be_late};
     if (settlement->completes_delivery)
         fair_hold_open(&s.hold, sessions_pool(session->sessions, POOL_SETTLEMENT_BYTES),
@@ -265,10 +276,54 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     s.wire.covers_later_deliveries = settlement->covers_later_deliveries;
     s.wire.covers_ended_leases = settlement->covers_ended_leases;
     s.wire.covers_earlier_messages = settlement->covers_earlier_messages;
+    s.wire.deadline_ms = settlement->deadline_ms;
     s.wire.sequence = settlement->sequence;
     s.wire.reports_held_time = settlement->held_ms != NULL;
     s.wire.error = copy_error(settlement->error);
     add(c->partitions[index], &s);
+    return 0;
+}
+
+struct worker_release {
+    uint32_t pending;
+    int status;
+    lease_cb done;
+    void *data;
+};
+
+static void on_released(void *data, int status)
+{
+    struct worker_release *release = data;
+    release->status = release->status != 0 ? release->status : status;
+    if (--release->pending > 0)
+        return;
+    release->done(release->data, release->status);
+    free(release);
+}
+
+int lease_release_worker(const struct session *session, uint64_t queue_id, const char *worker, lease_cb done,
+                         void *data)
+{
+    struct fair_hold admission = {0};
+    const int status = lease_check_access(session, queue_id);
+    if (status != 0)
+        return status;
+    struct lease_client *c = lease_client_of(session->service->queue_router, queue_id);
+    if (!session_take(session, POOL_SETTLEMENT_BYTES, c->logs.count * sizeof(struct settlement), &admission))
+        return ERR_OVERLOADED;
+    fair_hold_close(&admission);
+    struct worker_release *release = memory_alloc(sizeof *release);
+    *release = (struct worker_release){c->logs.count, 0, done, data};
+    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, on_released, .data = release};
+    s.wire.outcome = OUTCOME_RELEASE;
+    s.wire.worker = worker_id_of(session, worker);
+    s.wire.error = NULL;
+    for (uint32_t i = 0; i < c->logs.count; i++) {
+        struct settlement copy = s;
+        fair_hold_open(&copy.hold, sessions_pool(session->sessions, POOL_SETTLEMENT_BYTES),
+                       session_pool_user(session));
+        add(c->partitions[i], &copy);
+    }
     return 0;
 }
 

@@ -170,8 +170,11 @@ static void on_timer(struct env_timer *timer)
 /* ---- the interface ---- */
 
 /* The hash is cryptographic, so that no user can choose a name that collides with another user's worker. */
-static uint64_t worker_id(const char *user, const char *name)
+uint64_t worker_id_of(const struct session *session, const char *name)
 {
+    const char *user = session->user;
+    if (name == NULL)
+        return 0;
     struct bytes text = {0};
     unsigned char digest[SHA256_DIGEST_LENGTH];
     bytes_append(&text, user, strlen(user) + 1);
@@ -192,7 +195,7 @@ struct worker_gate *worker_gate_create(struct lease_client *client, const struct
     struct worker_gate *g = memory_alloc(sizeof *g);
     *g = (struct worker_gate){.client = client,
                               .session = session,
-                              .worker = worker_id(session->user, req->worker),
+                              .worker = worker_id_of(session, req->worker),
                               .lease_ms = lease_ms,
                               .until_ns = until_ns,
                               .cb = cb,
@@ -208,11 +211,6 @@ void worker_gate_destroy(struct worker_gate *g)
     stop_request(g);
     env_timer_stop(env_of(g), &g->timer);
     free(g);
-}
-
-uint64_t worker_gate_id(const struct worker_gate *g)
-{
-    return g != NULL ? g->worker : 0;
 }
 
 void worker_gate_check(struct worker_gate *g, struct lease_partition *source, struct message_ref first,

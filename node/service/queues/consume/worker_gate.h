@@ -25,6 +25,9 @@ enum gate_verdict {
 /* Never runs from inside a call to this module. It may destroy the gate. */
 typedef void (*gate_cb)(void *data, enum gate_verdict verdict);
 
+/* Returns the id under which leases record this user's worker, or 0 if `name` is NULL. */
+uint64_t worker_id_of(const struct session *session, const char *name);
+
 /* Returns NULL if the receive needs no gate. The arguments must outlive the gate. `lease_ms` is the length of
  * the poll's leases, and `until_ns` the end of its wait. */
 struct worker_gate *worker_gate_create(struct lease_client *client, const struct session *session,
@@ -33,8 +36,6 @@ struct worker_gate *worker_gate_create(struct lease_client *client, const struct
 /* Ends the callbacks. Accepts NULL. */
 void worker_gate_destroy(struct worker_gate *g);
 
-/* Returns the worker's id for a take, which is 0 for a gate of NULL. */
-uint64_t worker_gate_id(const struct worker_gate *g);
 /* Starts the check of a poll's messages, the first of which is `first` from `source`. `is_alone` is true if
  * that is a last attempt. No check may be pending. */
 void worker_gate_check(struct worker_gate *g, struct lease_partition *source, struct message_ref first,

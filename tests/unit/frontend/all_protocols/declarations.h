@@ -119,7 +119,8 @@ static const struct declaration_row declarations[] = {
 /* The requests that resemble declarations, but need no row. */
 static const char *const other_requests[] = {
     /* They start a task, or move a position. */
-    "drainNode", "decommissionNode", "startRestore", "startStandby", "demotePrimary", "startRedrive", "settleMessage", "AlterShareGroupOffsets",
+    "drainNode", "decommissionNode", "startRestore", "startStandby", "demotePrimary", "startRedrive", "settleMessage",
+    "settleMessages", "releaseWorker", "AlterShareGroupOffsets",
     /* A secret never reads back. */
     "setPassword", "createAccessKey",
     /* They never change anything. */
