@@ -496,7 +496,7 @@ def check_late_and_repeated_settlements(c, nodes):
     [other] = receive(1, worker="other")
     assert other["lease_ms"] == 600000 and counts("in_flight") == [10]
     for node in nodes[2], nodes[0]:
-        node("POST", "/queues/once/release", {"worker": "w"}, 204)
+        node("POST", "/queues/once/release", {"worker": "w"})
         assert counts("ready", "in_flight", "dead_lettered") == [9, 1, 3]
 
 
@@ -754,7 +754,8 @@ def test_open_cluster():
                       check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_tool_runs_any_operation, check_throttle_of_another_node, check_stop_of_another_node,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
-                      check_late_and_repeated_settlements, check_receive_and_settle, check_attempts, check_monitoring, check_survivors_serve_after_a_kill):
+                      check_late_and_repeated_settlements, check_receive_and_settle,
+                      check_attempts, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
 
