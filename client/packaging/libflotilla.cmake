@@ -33,6 +33,7 @@ add_custom_command(
 add_custom_target(flotilla_static ALL DEPENDS ${CMAKE_BINARY_DIR}/libflotilla.a)
 
 configure_file(client/packaging/flotilla.pc.in flotilla.pc @ONLY)
+configure_file(client/packaging/flotilla-uninstalled.pc.in flotilla-uninstalled.pc @ONLY)
 include(CMakePackageConfigHelpers)
 configure_package_config_file(client/packaging/flotilla-config.cmake.in flotilla-config.cmake
                               INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/flotilla
