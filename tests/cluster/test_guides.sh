@@ -13,21 +13,17 @@ export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 "$run_markdown" <"$root/docs/queues/README.md" >/dev/null
 eval "$(flotilla local env --dir queues)"
 
-# The programs to which the guides link.
+# The C programs to which the guides link. test_pika_examples.py runs those in Python.
 cat >examples.md <<'EOF'
     example_guarantees "$FLOTILLA_BOOTSTRAP"                     # prints: sent 2, stored 1 delivery 1 delivery 2
     example_request_reply "$FLOTILLA_BOOTSTRAP"                  # prints: reply: 8 bytes
     flotilla topic create user.registered
-    example_fan_out "$FLOTILLA_BOOTSTRAP"                        # prints: analytics received ada
-    python3 client/examples/pika/fan_out.py                      # prints: rewards received grace
-    example_routing "$FLOTILLA_BOOTSTRAP"                        # prints: pager received disk failed
-    python3 client/examples/pika/routing.py                      # prints: metal.copper 9400
+    example_fan_out "$FLOTILLA_BOOTSTRAP"                        # prints: crm received ada newsletter received ada analytics received ada
+    flotilla consume user.registered --from beginning --exit-at-end   # prints: ada
+    example_routing "$FLOTILLA_BOOTSTRAP"                        # prints: no queue for db.info pager received disk failed shop-team received cart emptied
     example_work_queue "$FLOTILLA_BOOTSTRAP"                     # prints: 100 jobs done
-    python3 client/examples/pika/work_queue.py                   # prints: printed invoice 3
-    example_retry "$FLOTILLA_BOOTSTRAP"                          # prints: flotilla-dead-error: 503 Service Unavailable
-    python3 client/examples/pika/retry.py                        # prints: dead letter: delivery_limit
+    example_retry "$FLOTILLA_BOOTSTRAP"                          # prints: attempt 3 failed flotilla-dead-reason: delivery_limit flotilla-dead-error: 503 Service Unavailable
     example_delay "$FLOTILLA_BOOTSTRAP"                          # prints: first second third
-    python3 client/examples/pika/delay.py                        # prints: first second
     example_levelling "$FLOTILLA_BOOTSTRAP"                      # prints: sent 400 orders
 EOF
 
@@ -42,5 +38,4 @@ status=0
 for name in "${!pids[@]}"; do
     wait "${pids[$name]}" || { cat "$name.out"; echo "FAILED: $name"; status=1; }
 done
-grep -h '^skipped' ./*.out || true
 [ $status = 0 ] && echo "the guides work"

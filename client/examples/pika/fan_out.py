@@ -1,20 +1,24 @@
-"""A RabbitMQ client reads a topic through an attached queue (docs/queues/routing.md).
-
-The topic user.registered must exist.
-"""
+"""Fan-out with a RabbitMQ client: one record of a topic reaches the queues of two services (docs/queues/routing.md)."""
 import os
 
 import pika
 
+SERVICES = ("rewards", "onboarding")
+
 nodes = [pika.URLParameters(url) for url in os.environ["AMQP_URL"].split(",")]
 connection = pika.BlockingConnection(nodes)
 channel = connection.channel()
-channel.queue_declare("rewards", durable=True, arguments={"x-topic": "user.registered"})
+channel.queue_declare("signups", durable=True, arguments={"x-queue-type": "stream"})  # A stream is a topic of one partition.
+for queue in SERVICES:
+    channel.queue_declare(queue, durable=True, arguments={"x-topic": "signups"})
 
-# A message for an attached queue is a record of its topic, so the topic's other readers receive it too.
-channel.basic_publish("", "rewards", "grace")
+# Publish to the topic. A message that is sent to an attached queue would reach that queue alone.
+channel.confirm_delivery()
+channel.basic_publish("", "signups", "grace")
 
-delivery, properties, body = next(channel.consume("rewards"))
-print("rewards received", body.decode())
-channel.basic_ack(delivery.delivery_tag)
+for queue in SERVICES:
+    delivery, properties, body = next(channel.consume(queue))
+    print(queue, "received", body.decode())
+    channel.basic_ack(delivery.delivery_tag)
+    channel.cancel()
 connection.close()

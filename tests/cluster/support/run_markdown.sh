@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the indented lines of the Markdown on standard input as one script in the current directory, except for the build
 # and for fenced blocks. Paths under /tmp are redirected to that directory. The output of a line that ends in
-# "# prints: TEXT" must contain TEXT, with any white space between its words. Python programs are skipped without pika.
+# "# prints: TEXT" must contain TEXT, with any white space between its words.
 # "# fails: TEXT" is the same for a command that must fail.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
@@ -33,9 +33,7 @@ while IFS= read -r line; do
     line=${line//\/tmp\//$PWD/}
     line=${line//client\/examples/$root/client/examples}
     line=${line/#python3/${python:-python3}}
-    if [[ $line == python3* && -z $python ]]; then
-        echo "skipped without pika: $line"
-    elif [[ $line == *'# prints: '* ]]; then
+    if [[ $line == *'# prints: '* ]]; then
         script+=$(printf 'prints %q %q' "${line#*# prints: }" "${line%%# prints: *}")$'\n'
     elif [[ $line == *'# fails: '* ]]; then
         script+=$(printf 'prints %q %q' "${line#*# fails: }" "! ${line%%# fails: *}")$'\n'
