@@ -24,6 +24,7 @@ const struct field *schema_find(const struct field *fields, const char *name)
 struct check {
     size_t max_items; /* Of each list and map. */
     struct error *reason;
+    bool has_paths; /* Formatting them costs more than the checks, so only a second pass does it. */
 };
 
 __attribute__((format(printf, 2, 3))) static bool reject(struct error *reason, const char *format, ...)
@@ -86,7 +87,9 @@ static bool check_list(const struct field *f, json_t *list, const char *path, co
         return reject(c->reason, "%s must be an array of at most %zu items", path, c->max_items);
     for (size_t i = 0; i < json_array_size(list); i++) {
         char item[PATH_SIZE];
-        snprintf(item, sizeof(item), "%.120s[%zu]", path, i);
+        item[0] = '\0';
+        if (c->has_paths)
+            snprintf(item, sizeof(item), "%.120s[%zu]", path, i);
         if (!check_value(f, json_array_get(list, i), item, c))
             return false;
     }
@@ -112,7 +115,9 @@ static bool check_object(const struct field *fields, json_t *object, const char 
             return reject_unknown(fields, name, c->reason);
     FIELDS_FOREACH (f, fields) {
         char member[PATH_SIZE];
-        snprintf(member, sizeof(member), "%.100s%s%.40s", path, path[0] != '\0' ? "." : "", f->name);
+        member[0] = '\0';
+        if (c->has_paths)
+            snprintf(member, sizeof(member), "%.100s%s%.40s", path, path[0] != '\0' ? "." : "", f->name);
         value = json_object_get(object, f->name);
         if (value == NULL && (f->flags & REQUIRED))
             return reject(c->reason, "%s is required", member);
@@ -122,14 +127,20 @@ static bool check_object(const struct field *fields, json_t *object, const char 
     return true;
 }
 
+static bool check_root(const struct field *fields, json_t *object, size_t max_items, struct error *reason)
+{
+    return check_object(fields, object, "", &(struct check){max_items, reason, false}) ||
+           check_object(fields, object, "", &(struct check){max_items, reason, true});
+}
+
 bool schema_check(const struct field *fields, json_t *object, struct error *reason)
 {
-    return check_object(fields, object, "", &(struct check){SCHEMA_ITEMS_MAX, reason});
+    return check_root(fields, object, SCHEMA_ITEMS_MAX, reason);
 }
 
 bool schema_check_result(const struct field *fields, json_t *object, struct error *reason)
 {
-    return check_object(fields, object, "", &(struct check){SIZE_MAX, reason});
+    return check_root(fields, object, SIZE_MAX, reason);
 }
 
 json_t *schema_parse_parameter(const struct field *field, const char *text)
