@@ -41,7 +41,7 @@ cross_section(node/frontend/management fuzz/management)
 cross_section(node/frontend/stomp      unit/frontend/stomp/connection)
 cross_section(node/frontend/pulsar     unit/frontend/pulsar/consumers/subscriptions)
 cross_section(node/app                 unit/app/restart cluster/kill_sample cluster/tls)
-cross_section(client                   unit/client/consumer unit/cli/options cluster/readme)
+cross_section(client                   unit/client/consumer unit/cli/options cluster/readme compat/workers_fast)
 cross_section(tests/sim                sim/first_seeds)
 
 file(GLOB folders RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/node/*)

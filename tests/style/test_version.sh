@@ -15,6 +15,7 @@ check() {
 }
 
 check '\n(version|appVersion): ' docker/chart/Chart.yaml
+check '\nversion = "' client/python/pyproject.toml
 check '"Flotilla ' docs/man/*
 check 'Flotilla is at version ' README.md
 check '(?s)\A# Changelog.*?\n## (?!Unreleased)' CHANGELOG.md

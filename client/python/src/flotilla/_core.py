@@ -1,0 +1,115 @@
+"""The operations of the HTTP API, for both forms of the client.
+
+They run on an event loop that executes no code of the application, so a handler that blocks its own thread or
+event loop cannot delay the renewal of a lease.
+"""
+
+import asyncio
+import math
+import os
+from collections.abc import Coroutine
+from concurrent.futures import Future
+from time import monotonic
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from ._batcher import Batcher
+from ._cluster import Call, Cluster
+from ._errors import RequestFailed, RequestTimeout, Unavailable
+from ._message import Json, Message, serialize
+from ._settings import Settings
+from ._threads import LoopThread
+
+T = TypeVar("T")
+
+LONG_POLL_MS = 9000  # Below the API's limit of 10 s.
+DEFAULT_RESULT_TTL = 3600
+MAX_UNBATCHED_CALLS = 16  # Each needs a connection.
+
+
+class Core:
+    """Any thread may call `submit` and `close`. The coroutines must run through `submit`."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.pid = os.getpid()
+        self._settings = settings
+        self._cluster = Cluster(settings)
+        self._sends = Batcher(self._cluster, "messages")
+        self._settlements = Batcher(self._cluster, "settlements")
+        self._unbatched = asyncio.Semaphore(MAX_UNBATCHED_CALLS)
+        self._thread = LoopThread("flotilla")
+        self.loop = self._thread.loop
+
+    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
+
+    def close(self) -> Future[None]:
+        closed = self.submit(self._cluster.close())
+        closed.add_done_callback(lambda _: self._thread.close())
+        return closed
+
+    async def send(self, queue: str, record: Json) -> None:
+        item = record | {"idempotency_key": record["headers"]["message-id"]}
+        await self._sends.call(self._queue_call(queue, "messages/batch", item))
+
+    async def publish(self, topic: str, record: Json) -> None:
+        # The node derives the partition from the record's key or else from the idempotency key, so a retry
+        # reaches the partition that remembers the first attempt.
+        path = f"/v1/topics/{quote(topic, safe='')}/records"
+        await self._call_unbatched(
+            Call(f"topic {topic!r}", path, serialize(record), _idempotency_key(record))
+        )
+
+    async def request(self, queue: str, record: Json, timeout: float) -> Message:
+        end = monotonic() + timeout
+        body = record | {"result_ttl_ms": math.ceil(max(timeout, DEFAULT_RESULT_TTL) * 1000)}
+        submission = self._queue_call(queue, "requests", body, _idempotency_key(record))
+        result = await self._call_unbatched(submission, min(timeout, self._settings.deadline))
+        poll = Call(submission.subject, f"{result['url']}?wait_ms={LONG_POLL_MS}")
+        try:
+            while "reply" not in result:
+                result = await self._cluster.call(poll, end - monotonic())
+        except Unavailable as error:
+            raise RequestTimeout(f"{poll.subject}: no reply within {timeout:g} s") from error
+        reply = Message(result["reply"])
+        if "reply-error" in reply.headers:
+            raise RequestFailed(reply.headers["reply-error"])
+        return reply
+
+    async def reply(self, address: str, record: Json) -> None:
+        await self._call_unbatched(self._queue_call(address, "messages", record))
+
+    async def receive(self, queue: str, worker: str, limit: int, lease_ms: int | None) -> list[Json]:
+        body = {"worker": worker, "limit": min(limit, 1000), "wait_ms": LONG_POLL_MS}
+        if lease_ms is not None:
+            body["lease_ms"] = lease_ms
+        # A short deadline of the client would end each long poll.
+        deadline = self._settings.deadline + LONG_POLL_MS / 1000
+        return list(
+            (await self._cluster.call(self._queue_call(queue, "receive", body), deadline))["messages"]
+        )
+
+    async def settle(self, queue: str, settlement: Json, deadline: float | None = None) -> None:
+        await self._settlements.call(self._queue_call(queue, "settlements", settlement), deadline)
+
+    async def release(self, queue: str, worker: str, deadline: float | None = None) -> None:
+        await self._cluster.call(self._queue_call(queue, "release", {"worker": worker}), deadline)
+
+    def _queue_call(
+        self, queue: str, operation: str, body: Json, headers: dict[str, str] | None = None
+    ) -> Call:
+        path = f"/v1/queues/{quote(queue, safe='')}/{operation}"
+        if self._settings.vhost is not None:
+            path += f"?vhost={quote(self._settings.vhost, safe='')}"
+        return Call(f"queue {queue!r}", path, serialize(body), headers or {})
+
+    async def _call_unbatched(self, call: Call, deadline: float | None = None) -> Json:
+        async def attempt() -> Json:
+            async with self._unbatched:
+                return await self._cluster.attempt(call)
+
+        return await self._cluster.retry(call.subject, attempt, deadline)
+
+
+def _idempotency_key(record: Json) -> dict[str, str]:
+    return {"Idempotency-Key": record["headers"]["message-id"]}

@@ -1,0 +1,137 @@
+"""What a handler receives, and how it is called."""
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+import threading
+from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Any
+
+from ._core import Core
+from ._message import Json, Message
+from ._sender import AsyncSender, BaseSender, Sender
+from ._threads import ThreadPool
+
+TRACE_HEADERS = ("traceparent", "tracestate", "b3")
+
+
+class BaseJob(Message, BaseSender):
+    queue: str
+    id: str
+    """The same in each attempt: the header message-id, or else the message's position."""
+    attempt: int
+    """1 at first, and one more after each failure."""
+    attempts_left: int | None
+    """The attempts that follow if this one fails, or None if the queue has no limit."""
+
+    def __init__(self, core: Core, queue: str, delivery: Json) -> None:
+        super().__init__(delivery)
+        self._core = core
+        self.queue = queue
+        # A queue that is created again or restored reuses positions, but not their timestamps.
+        position = "{partition}:{offset}:{timestamp_ms}".format_map(delivery)
+        self.id = self.headers.get("message-id") or f"{queue}:{position}"
+        self.attempt = delivery["failures"] + 1
+        self.attempts_left = delivery.get("attempts_left")
+
+    def _get_core(self) -> Core:
+        return self._core
+
+    def _inherited_headers(self) -> Mapping[str, str]:
+        traces = {name: self.headers[name] for name in TRACE_HEADERS if name in self.headers}
+        return {"correlation-id": self.headers.get("correlation-id", self.id), **traces}
+
+
+class Job(BaseJob, Sender):
+    """The argument of a `def` handler. The messages that it sends inherit its correlation and trace ids."""
+
+    cancelled: threading.Event
+    """Set when the lease is lost, the time is up, or the worker stops waiting. The result is then ignored."""
+
+    def __init__(self, core: Core, queue: str, delivery: Json) -> None:
+        super().__init__(core, queue, delivery)
+        self.cancelled = threading.Event()
+
+
+class AsyncJob(BaseJob, AsyncSender):
+    """The argument of an `async def` handler. It is like Job, with methods to await."""
+
+    cancelled: asyncio.Event
+    """Set like that of a Job, just before the handler's task is cancelled."""
+
+    def __init__(self, core: Core, queue: str, delivery: Json) -> None:
+        super().__init__(core, queue, delivery)
+        self.cancelled = asyncio.Event()
+
+
+@dataclass(frozen=True)
+class Result:
+    value: object = None
+    error: BaseException | None = None
+
+
+@dataclass(frozen=True)
+class Execution:
+    """One call of a handler. Any thread may use it."""
+
+    job: BaseJob
+    result: Future[Result]
+    """Completes when the handler has really ended, which can be long after `cancel`."""
+    cancel: Callable[[], None]
+
+
+def is_async(handler: Callable[..., Any]) -> bool:
+    return inspect.iscoroutinefunction(handler) or inspect.iscoroutinefunction(type(handler).__call__)
+
+
+def execute_in_thread(pool: ThreadPool, handler: Callable[[Job], object], job: Job) -> Execution:
+    future: Future[Result] = Future()
+
+    def call() -> Callable[[], None]:
+        try:
+            result = _returned(contextvars.Context().run(handler, job))
+        except BaseException as error:  # Even sys.exit() ends only the job.
+            result = Result(error=error)
+        return lambda: future.set_result(result)
+
+    pool.submit(call)
+    return Execution(job, future, job.cancelled.set)
+
+
+def execute_in_loop(
+    loop: asyncio.AbstractEventLoop, handler: Callable[[AsyncJob], Awaitable[object]], job: AsyncJob
+) -> Execution:
+    future: Future[Result] = Future()
+    task: asyncio.Task[Result]
+
+    async def call() -> Result:
+        try:
+            return _returned(await handler(job))
+        except BaseException as error:
+            return Result(error=error)
+
+    def start() -> None:
+        nonlocal task
+        task = loop.create_task(call(), name=f"flotilla job {job.id}")
+        task.add_done_callback(lambda _: future.set_result(Result() if task.cancelled() else task.result()))
+
+    def cancel() -> None:
+        job.cancelled.set()
+        task.cancel()
+
+    def cancel_from_any_thread() -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed, and has cancelled its tasks.
+            loop.call_soon_threadsafe(cancel)
+
+    loop.call_soon_threadsafe(start)
+    return Execution(job, future, cancel_from_any_thread)
+
+
+def _returned(value: object) -> Result:
+    if inspect.isawaitable(value) or inspect.isgenerator(value) or inspect.isasyncgen(value):
+        # Acknowledging the job would lose it silently.
+        raise TypeError(f"the handler returned a {type(value).__name__} that never ran; is an await missing?")
+    return Result(value)

@@ -1,0 +1,170 @@
+"""Tests what only the Python library has. pytest runs this file in a project with the installed package."""
+import asyncio
+import contextlib
+import http.server
+import multiprocessing
+import pathlib
+import pickle
+import subprocess
+import sys
+import threading
+import time
+
+import pytest
+
+import flotilla
+from flotilla.testing import DevNode
+
+shared = flotilla.Client()  # As in an application, it exists before any node.
+
+
+@pytest.fixture
+def flotilla_definitions(tmp_path):
+    (tmp_path / "flotilla.yaml").write_text("""
+topics: {orders: {partitions: 1}}
+queues: {billing: {topic: orders}, mail: {}, once: {max-attempts: 1}}
+vhosts: {team: {queues: {private: {}}}}
+""")
+    return tmp_path / "flotilla.yaml"
+
+
+def dead_error(node):
+    return node.wait_for_messages("once.dead")[0].headers["flotilla-dead-error"]
+
+
+def test_readme_example_runs_as_written(flotilla_dev):
+    example = (pathlib.Path(__file__).parents[3] / "client/python/README.md").read_text().split("```python")[1].split("```")[0]
+    with subprocess.Popen([sys.executable, "-c", example]) as process:
+        try:
+            assert flotilla_dev.wait_for_messages("mail", timeout=60)[0].json() == {"to": "a@example.com"}
+        finally:
+            process.terminate()
+    assert process.returncode == 0
+
+
+@pytest.mark.parametrize("text", ["first", "second"])
+def test_fixture_gives_a_shared_client_a_new_node(flotilla_dev, text):
+    shared.send("mail", text)
+    assert flotilla_dev.wait_for_messages("mail")[0].text == text
+
+
+def test_invalid_definitions_fail_the_node_with_the_reason(tmp_path):
+    (tmp_path / "bad.yaml").write_text("queues: {mail: {colour: red}}")
+    with pytest.raises(flotilla.Error, match="colour"):
+        DevNode(tmp_path / "bad.yaml")
+
+
+def test_client_works_after_a_fork(flotilla_dev):
+    shared.send("mail", "parent")
+    child = multiprocessing.get_context("fork").Process(target=shared.send, args=("mail", "child"), daemon=True)
+    child.start()
+    child.join(60)
+    shared.send("mail", "parent")
+    assert [message.text for message in flotilla_dev.wait_for_messages("mail", 3)] == ["parent", "child", "parent"]
+
+
+def test_async_handler_that_blocks_its_loop_keeps_its_lease(flotilla_dev):
+    app = flotilla.Client()
+
+    @app.worker("once", lease=2)
+    async def block(job):
+        time.sleep(4)
+        await job.send("mail", "sent")
+        return job.cancelled.is_set()
+
+    with app.running():
+        assert app.request("once", "").json() is False
+
+
+def test_async_client_runs_a_def_handler_in_a_virtual_host(flotilla_dev):
+    app = flotilla.AsyncClient(vhost="team")
+    app.worker("private")(lambda job: job.text.upper())
+
+    async def main():
+        async with app.running():
+            return await app.request("private", "hello")
+
+    assert asyncio.run(main()).text == "HELLO"
+
+
+def test_cancelled_run_finishes_its_job(flotilla_dev):
+    app, events = flotilla.AsyncClient(), []
+
+    @app.worker("mail")
+    async def work(job):
+        run.cancel()
+        await asyncio.sleep(0.3)
+        events.append("finished")
+
+    async def main():
+        nonlocal run
+        await app.send("mail", "")
+        run = asyncio.create_task(app.run())
+        with contextlib.suppress(asyncio.CancelledError):
+            await run
+
+    run = None
+    asyncio.run(main())
+    assert events == ["finished"]
+
+
+@pytest.mark.filterwarnings("ignore:coroutine")
+@pytest.mark.parametrize("handler, error", [(lambda job: asyncio.sleep(0), "TypeError: the handler returned a coroutine"),
+                                            (lambda job: sys.exit(3), "SystemExit: 3")])
+def test_handler_that_did_no_work_is_not_acknowledged(flotilla_dev, handler, error):
+    app = flotilla.Client()
+    app.worker("once")(handler)
+    with app.running():
+        app.send("once", "")
+        assert dead_error(flotilla_dev).startswith(error)
+
+
+def test_too_many_hung_handlers_end_the_run(flotilla_dev):
+    app, end = flotilla.Client(), threading.Event()
+    app.worker("once", concurrency=8, timeout=0.01)(lambda job: end.wait())
+    for _ in range(100):
+        app.send("once", "")
+    with pytest.raises(flotilla.Error, match="ignore their cancellation"):
+        app.run()
+    end.set()
+
+
+def test_running_raises_the_error_of_the_start(flotilla_dev):
+    app = flotilla.Client()
+    app.worker("missing")(print)
+    with pytest.raises(flotilla.ApiError) as caught, app.running():
+        pytest.fail("the block has run")
+    assert pickle.loads(pickle.dumps(caught.value)).code == "unknown_queue"
+
+
+def test_token_function_is_called_again_only_after_a_rejection():
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.send_response(204 if self.headers["Authorization"] == "Bearer new" else 401)
+            self.end_headers()
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        with flotilla.Client("http://%s:%d" % server.server_address, token=iter(["old", "new", "unused"]).__next__) as app:
+            app.publish("orders", "")
+            app.publish("orders", "")
+        server.shutdown()
+
+
+def test_types_are_strict(tmp_path):
+    (tmp_path / "app.py").write_text("""
+import flotilla
+app = flotilla.Client(deadline=5)
+
+@app.worker("a")
+def blocking(job: flotilla.Job) -> str:
+    return job.request("b", {}, id=job.id).text
+
+@app.worker("b")
+async def awaiting(job: flotilla.AsyncJob) -> None:
+    await job.send("c", b"", delay=1, key="k")
+    await job.publish("c", b"", delay=1)  # type: ignore[call-arg]
+""")
+    for arguments in ["app.py"], ["-p", "flotilla"]:
+        subprocess.run([sys.executable, "-m", "mypy", "--strict", *arguments], cwd=tmp_path, check=True)
