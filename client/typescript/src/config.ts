@@ -35,7 +35,6 @@ export interface ClientOptions {
 }
 
 const DEV_URL = "http://127.0.0.1:9392";
-const FILE_CACHE_MS = 1000;
 
 const invalid = (message: string) => new FlotillaError("invalid_configuration", message);
 
@@ -54,9 +53,9 @@ export function configuredUrls({ urls, env = process.env }: ClientOptions): stri
   });
 }
 
-/** The login and the TLS files. Files are read again, so that a rotation needs no restart. */
+/** The login and the TLS files. Each request reads these small files, so a rotation applies immediately. */
 export class Credentials {
-  readonly #files = new Map<string, { text: string; staleAtMs: number }>();
+  readonly #files = new Map<string, string>();
   readonly #options: ClientOptions;
 
   constructor(options: ClientOptions) {
@@ -93,23 +92,14 @@ export class Credentials {
     return { ca: this.#read(caFile), cert: this.#read(certFile), key: this.#read(keyFile || certFile) };
   }
 
-  /** Makes the next request read the files again. */
-  invalidate(): void {
-    for (const file of this.#files.values()) file.staleAtMs = 0;
-  }
-
   #read(path: string | undefined): string | undefined {
     if (!path) return undefined;
-    const cached = this.#files.get(path);
-    if (cached && performance.now() < cached.staleAtMs) return cached.text;
     // A file can be missing or empty while it is being replaced. Its previous content then applies.
-    let text = cached?.text ?? "";
     try {
-      text = readFileSync(path, "utf8") || text;
+      this.#files.set(path, readFileSync(path, "utf8") || (this.#files.get(path) ?? ""));
     } catch (error) {
-      if (!cached) throw invalid(`cannot read ${path}: ${messageOf(error)}`);
+      if (!this.#files.has(path)) throw invalid(`cannot read ${path}: ${messageOf(error)}`);
     }
-    this.#files.set(path, { text, staleAtMs: performance.now() + FILE_CACHE_MS });
-    return text;
+    return this.#files.get(path);
   }
 }

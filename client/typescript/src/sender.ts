@@ -7,7 +7,7 @@ import { positive, Semaphore, withTimeout } from "./time.js";
 import { POLL_MS, type Transport } from "./transport.js";
 
 export interface PublishOptions {
-  /** The message's id. A repetition with the same id within five minutes is dropped. Default: a random UUID. */
+  /** The message's id. A repetition is dropped, by default for five minutes. Default: a random UUID. */
   id?: string | undefined;
   /** Selects the partition, and orders the messages of a queue with `order=key`. */
   key?: string | Uint8Array | undefined;

@@ -68,7 +68,6 @@ class Endpoint {
 }
 
 export class Transport {
-  readonly #credentials: Credentials;
   readonly #http: Http;
   readonly #configured: readonly string[];
   readonly #vhostQuery: string;
@@ -79,8 +78,7 @@ export class Transport {
   #discoverAtMs = 0;
 
   constructor(options: ClientOptions) {
-    this.#credentials = new Credentials(options);
-    this.#http = new Http(this.#credentials);
+    this.#http = new Http(new Credentials(options));
     this.#urls = this.#configured = [...new Set(configuredUrls(options))];
     this.#vhostQuery = options.vhost === undefined ? "" : `?vhost=${encodeURIComponent(options.vhost)}`;
     this.#deadlineMs = positive("deadlineMs", options.deadlineMs ?? DEADLINE_MS);
@@ -137,8 +135,7 @@ export class Transport {
             throw new FlotillaError(code, `cannot ${action}: ${message}`, { status, cause });
           }
           failures.push(error);
-          if (error.status === 401) this.#credentials.invalidate();
-          else if (error.status !== 429) this.#leave(endpoint);
+          if (error.status !== 401 && error.status !== 429) this.#leave(endpoint);
         }
         const backoffMs = Math.min(BACKOFF_MIN_MS * 2 ** (failures.length - 1), BACKOFF_MAX_MS);
         await sleep((backoffMs * (1 + Math.random())) / 2, signal);
@@ -152,6 +149,7 @@ export class Transport {
   }
 
   #mayRetry({ code, status }: FlotillaError, earlier: readonly FlotillaError[]): boolean {
+    // A token may have been replaced since the attempt.
     if (status === 401) return !earlier.some((error) => error.status === 401);
     // Waiting does not repair a certificate, but another node may have a valid one.
     if (code === "tls")
