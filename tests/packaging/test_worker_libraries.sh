@@ -25,7 +25,7 @@ for package in "first/flotilla-$python_version"{.tar.gz,-py3-none-any.whl}; do
 done
 
 echo '{}' >package.json
-quietly npm install --ignore-scripts "first/flotilla-$version-npm.tgz" typescript@5 @types/node@20 jest@29 vitest@2
+quietly npm install --ignore-scripts "./first/flotilla-$version-npm.tgz" typescript@5 @types/node@20 jest@29 vitest@2
 [ -s node_modules/flotilla/LICENSE ] || fail "the npm package has no license"
 echo 'queues: {echo: {}}' >flotilla.yaml
 
