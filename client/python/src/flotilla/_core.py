@@ -62,8 +62,10 @@ class Core:
 
     async def request(self, queue: str, record: Json, timeout: float) -> Message:
         end = monotonic() + timeout
+        key = _idempotency_key(record)
+        del record["headers"]["message-id"]  # The node derives a request's id from the key and the user.
         body = record | {"result_ttl_ms": math.ceil(max(timeout, DEFAULT_RESULT_TTL) * 1000)}
-        submission = self._queue_call(queue, "requests", body, _idempotency_key(record))
+        submission = self._queue_call(queue, "requests", body, key)
         result = await self._call_unbatched(submission, min(timeout, self._settings.deadline))
         poll = Call(submission.subject, f"{result['url']}?wait_ms={LONG_POLL_MS}")
         try:
