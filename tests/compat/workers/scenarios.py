@@ -518,7 +518,7 @@ def missing_right_fails_the_start(case):
 @scenario("secure")
 def rotated_token(case):
     queue, issuer = case.queue(), case.cluster.issuer
-    case.cluster.flotilla("acl", "grant", "billing", "--queue", queue, "--operation", "read", "--operation", "write")
+    case.cluster.flotilla("acl", "grant", "billing", "--queue", queue, "--operation", "read", "--operation", "write", stderr=subprocess.DEVNULL)
     login = token_login(case, "billing")
     caller, worker = case.caller(login), case.worker(queue, login)
     caller.call("send", queue, id="before", text="")
@@ -536,3 +536,13 @@ def rotated_token(case):
     worker.select(1, event="finished", id="after")
     worker.select(1, event="finished", id="meanwhile")
     worker.stop()
+
+
+@scenario("secure")
+def client_certificate(case):
+    queue, prefix = case.queue(), os.path.join(case.directory, "client")
+    case.cluster.flotilla("cert", "issue", "shop", "--ca", os.path.join(case.cluster.environment["COMPAT_CLUSTER"], "security", "ca"), "--output", prefix)
+    case.cluster.flotilla("acl", "grant", "CN=shop", "--queue", queue, "--operation", "write", stderr=subprocess.DEVNULL)
+    login = {"FLOTILLA_CERT_FILE": prefix + ".crt", "FLOTILLA_KEY_FILE": prefix + ".key", "FLOTILLA_USER": None, "FLOTILLA_PASSWORD_FILE": None}
+    case.caller(login).call("send", queue, text="")
+    case.messages(queue, 1)

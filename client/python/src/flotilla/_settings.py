@@ -77,7 +77,10 @@ class Settings:
         """Returns the header's value. The files are read for each request, so they can change at any time."""
         if self._get_token:
             async with self._token_lock:
-                self._token = self._token or await asyncio.to_thread(self._get_token)
+                try:
+                    self._token = self._token or await asyncio.to_thread(self._get_token)
+                except Exception as error:  # A worker outlasts an Error, and thus an outage of the issuer.
+                    raise Error(f"the token function failed: {error!r}") from error
                 return f"Bearer {self._token}"
         if self._token_file:
             return f"Bearer {_read_secret(self._token_file)}"
