@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { FlotillaError, messageOf } from "./errors.js";
+import { withTimeout } from "./time.js";
 
 /** The part of `console` and of most logging libraries that the client uses. */
 export interface Logger {
@@ -16,7 +17,7 @@ export interface ClientOptions {
   password?: string | undefined;
   /** Default: `FLOTILLA_PASSWORD_FILE`. Like the other files, it may be replaced while the client runs. */
   passwordFile?: string | undefined;
-  /** An access token, or a function that returns one. The function runs for each request, so it should cache. */
+  /** An access token, or a function that returns one. The function runs again after a node has rejected its token. */
   token?: string | (() => string | Promise<string>) | undefined;
   /** Default: `FLOTILLA_TOKEN_FILE`. */
   tokenFile?: string | undefined;
@@ -26,7 +27,7 @@ export interface ClientOptions {
   certFile?: string | undefined;
   /** The key of that certificate. Default: `FLOTILLA_KEY_FILE`. */
   keyFile?: string | undefined;
-  /** How long an operation is retried. Default: 30 seconds. */
+  /** How long an operation is retried. Default: 30 seconds. The limit is five minutes. */
   deadlineMs?: number | undefined;
   /** Receives the failures that no caller sees, such as those of jobs. Default: `console`. */
   logger?: Logger | undefined;
@@ -35,6 +36,7 @@ export interface ClientOptions {
 }
 
 const DEV_URL = "http://127.0.0.1:9392";
+const TOKEN_TIMEOUT_MS = 15_000;
 
 const invalid = (message: string) => new FlotillaError("invalid_configuration", message);
 
@@ -57,6 +59,8 @@ export function configuredUrls({ urls, env = process.env }: ClientOptions): stri
 export class Credentials {
   readonly #files = new Map<string, string>();
   readonly #options: ClientOptions;
+  #token: string | undefined;
+  #tokenCall: Promise<string> | undefined;
 
   constructor(options: ClientOptions) {
     const { env = process.env } = options;
@@ -81,7 +85,8 @@ export class Credentials {
   /** Returns the value of the header Authorization, if there is a login. */
   async authorization(): Promise<string | undefined> {
     const { user, password, passwordFile, token, tokenFile } = this.#options;
-    const bearer = typeof token === "function" ? await token() : (token ?? this.#read(tokenFile)?.trim());
+    const bearer =
+      typeof token === "function" ? await this.#callToken(token) : (token ?? this.#read(tokenFile)?.trim());
     if (bearer !== undefined) return `Bearer ${bearer}`;
     const secret = password ?? this.#read(passwordFile)?.replace(/\r?\n$/, "");
     return user ? `Basic ${Buffer.from(`${user}:${secret}`).toString("base64")}` : undefined;
@@ -90,6 +95,21 @@ export class Credentials {
   tls(): Record<"ca" | "cert" | "key", string | undefined> {
     const { caFile, certFile, keyFile } = this.#options;
     return { ca: this.#read(caFile), cert: this.#read(certFile), key: this.#read(keyFile || certFile) };
+  }
+
+  /** Discards the function's token if it is the one in this header, and not a newer one. */
+  rejected(authorization: string | undefined): void {
+    if (authorization === `Bearer ${this.#token}`) this.#token = undefined;
+  }
+
+  /** Concurrent requests share one call. */
+  async #callToken(source: () => string | Promise<string>): Promise<string> {
+    if (this.#token !== undefined) return this.#token;
+    const reason = () => new FlotillaError("unreachable", "the token function has not returned");
+    this.#tokenCall ??= withTimeout({ timeoutMs: TOKEN_TIMEOUT_MS, reason }, async () => source())
+      .then((token) => (this.#token = token))
+      .finally(() => (this.#tokenCall = undefined));
+    return this.#tokenCall;
   }
 
   #read(path: string | undefined): string | undefined {

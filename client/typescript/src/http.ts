@@ -41,6 +41,7 @@ export class Http {
     const headers = await this.#headers(call);
     try {
       const response = await this.#send(url + call.path, headers, call.body, signal);
+      if (response.statusCode === 401) this.credentials.rejected(headers.authorization);
       return parse(url, response.statusCode ?? 0, await text(response)) as T;
     } catch (cause) {
       signal.throwIfAborted();

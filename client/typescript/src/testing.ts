@@ -59,11 +59,7 @@ export async function startFlotilla({
   };
 
   const failure = (what: string) => new FlotillaError("start_failed", `flotilla dev ${what}: ${log.trim()}`);
-  const limit = {
-    timeoutMs: START_TIMEOUT_MS,
-    reason: () => failure("is not ready in time"),
-    parent: undefined,
-  };
+  const limit = { timeoutMs: START_TIMEOUT_MS, reason: () => failure("is not ready in time") };
   try {
     const addresses = await withTimeout(limit, async () => {
       for await (const line of createInterface(child.stdout)) return JSON.parse(line) as { http: string };

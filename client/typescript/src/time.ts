@@ -51,7 +51,7 @@ export function sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
  * not used because Node 20 leaks memory for each signal that is derived from a long-lived one.
  */
 export async function withTimeout<T>(
-  limit: { timeoutMs: number; reason: () => Error; parent: AbortSignal | undefined },
+  limit: { timeoutMs: number; reason: () => Error; parent?: AbortSignal },
   task: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();

@@ -9,6 +9,8 @@ import { after, onAbort, positive, sharedController, sleep, withTimeout } from "
 export const POLL_MS = 10_000;
 
 const DEADLINE_MS = 30_000;
+/** A queue remembers an id for this long, so a later retry could store a duplicate. */
+const DEADLINE_MAX_MS = 300_000;
 /** A node reports its own timeout after 10 seconds, so a longer silence means a broken connection. */
 const RESPONSE_TIMEOUT_MS = 15_000;
 const PROBE_INTERVAL_MS = 2000;
@@ -82,6 +84,8 @@ export class Transport {
     this.#urls = this.#configured = [...new Set(configuredUrls(options))];
     this.#vhostQuery = options.vhost === undefined ? "" : `?vhost=${encodeURIComponent(options.vhost)}`;
     this.#deadlineMs = positive("deadlineMs", options.deadlineMs ?? DEADLINE_MS);
+    if (this.#deadlineMs > DEADLINE_MAX_MS)
+      throw new RangeError(`deadlineMs must be at most ${DEADLINE_MAX_MS}`);
     this.#current = this.#endpointAt(0);
   }
 
