@@ -21,8 +21,8 @@ import tempfile
 import time
 
 TUTORIALS = pathlib.Path(__file__).resolve().parents[2] / "docs" / "tutorials"
-FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w/-]+\.\w+)(?: -->)?\n")
-DOWNLOADS = re.compile(r"python3 -m venv |\S*pip install |mvn ")
+FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)(?: -->)?\n")
+DOWNLOADS = re.compile(r"python3 -m venv |\S*pip install |mvn |npm ")
 READ_ONLY = re.compile(r"flotilla (trace|queue list|queue dead list) ?")  # Repeated until the workers have caught up.
 TIMES = re.compile(r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?|\+?\b[\d.]+ ?m?s\b")
 TIMEOUT_S = 300  # Only for a hang. A JVM can take a minute to start on a busy machine.
