@@ -7,6 +7,7 @@ static void configure_http(struct server *s, void *state, struct http_options *o
     (void)s;
     options->handler = endpoints_handle;
     options->admit_body = endpoints_admit_body;
+    options->reject = endpoints_reject;
     options->data = state;
     options->is_writable = endpoints_is_writable;
     options->normalize_path = endpoints_normalize_path;

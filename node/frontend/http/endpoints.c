@@ -360,6 +360,15 @@ bool endpoints_admit_body(void *data, const struct http_request *request, struct
     return api_admit_body(((struct endpoints *)data)->api, request, response);
 }
 
+void endpoints_reject(const struct http_request *request, struct http_response *response, int error,
+                      const char *detail)
+{
+    if (confluent_has_path(request->path))
+        api_reject(&confluent_dialect, request, response, error, detail);
+    else if (endpoints_is_writable(request->path))
+        api_reject(&api_v1, request, response, error, detail);
+}
+
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     struct endpoints *e = data;

@@ -32,6 +32,9 @@ void endpoints_normalize_path(const char *method, char *path);
 bool endpoints_is_writable(const char *path);
 /* Implements http_options.admit_body. */
 bool endpoints_admit_body(void *data, const struct http_request *request, struct http_response *response);
+/* Implements http_options.reject. */
+void endpoints_reject(const struct http_request *request, struct http_response *response, int error,
+                      const char *detail);
 /* Implements http_options.handler. `data` is the struct endpoints. */
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response);
 

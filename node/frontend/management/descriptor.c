@@ -8,6 +8,7 @@ static void configure_http(struct server *s, void *state, struct http_options *o
     (void)state;
     options->handler = management_handle;
     options->admit_body = management_admit_body;
+    options->reject = management_reject;
     options->data = &s->api;
     options->is_writable = http_is_any_path;
     options->normalize_path = management_normalize_path;

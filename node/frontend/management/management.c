@@ -119,6 +119,12 @@ bool management_admit_body(void *api, const struct http_request *request, struct
     return api_admit_body(api, request, response);
 }
 
+void management_reject(const struct http_request *request, struct http_response *response, int error,
+                       const char *detail)
+{
+    api_reject(&management_dialect, request, response, error, detail);
+}
+
 /* A base URL with a final slash repeats a slash before or after "api". Any other may be an empty name. */
 void management_normalize_path(const char *method, char *path)
 {

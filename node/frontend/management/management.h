@@ -15,6 +15,8 @@ extern const struct api_dialect management_dialect;
 /* These implement the members of http_options. `api` is the node's struct api. */
 bool management_handle(void *api, const struct http_request *request, struct http_response *response);
 bool management_admit_body(void *api, const struct http_request *request, struct http_response *response);
+void management_reject(const struct http_request *request, struct http_response *response, int error,
+                       const char *detail);
 void management_normalize_path(const char *method, char *path);
 
 #endif

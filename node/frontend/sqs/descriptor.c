@@ -20,6 +20,7 @@ static void configure_http(struct server *s, void *state, struct http_options *o
     sqs->connections_max = options->connections_max;
     options->handler = sqs_server_handle;
     options->admit_body = sqs_server_admit_body;
+    options->reject = sqs_server_reject;
     options->data = sqs;
     options->is_writable = http_is_any_path;
     options->body_max_bytes = SQS_REQUEST_MAX_BYTES;

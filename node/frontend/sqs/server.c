@@ -1,7 +1,7 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
-#include "node/env/limit_usage.h"
 #include "node/env/costly_job.h"
+#include "node/env/limit_usage.h"
 #include "node/frontend/sqs/call/errors.h"
 #include "node/frontend/sqs/call/input.h"
 #include "node/frontend/sqs/call/names.h"
@@ -556,12 +556,18 @@ bool sqs_server_admit_body(void *data, const struct http_request *request, struc
 
 /* ---- the server ---- */
 
-static void reject_unavailable(bool is_query, struct http_response *response)
+/* Sets the content type of the response, and returns true if the request uses the query protocol. */
+static bool select_format(const struct http_request *request, struct http_response *response)
 {
-    const struct sqs_error error = {"ServiceUnavailable", "The node is starting or stopping."};
-    http_add_header(response, "Connection", "close"); /* A load balancer can then choose another node. */
-    json_t *body = is_query ? sqs_error_describe_query(&sqs_service, &error, response)
-                            : sqs_error_describe(&sqs_service, &error, response);
+    bool is_query = http_header(request, "X-Amz-Target") == NULL;
+    response->content_type = is_query ? "text/xml; charset=utf-8" : "application/x-amz-json-1.0";
+    return is_query;
+}
+
+static void write_rejection(bool is_query, struct http_response *response, const struct sqs_error *error)
+{
+    json_t *body = is_query ? sqs_error_describe_query(&sqs_service, error, response)
+                            : sqs_error_describe(&sqs_service, error, response);
     if (is_query)
         query_encode_error(&sqs_service, body, "", &response->body);
     else
@@ -569,12 +575,33 @@ static void reject_unavailable(bool is_query, struct http_response *response)
     json_decref(body);
 }
 
+static void reject_unavailable(bool is_query, struct http_response *response)
+{
+    http_add_header(response, "Connection", "close"); /* A load balancer can then choose another node. */
+    write_rejection(is_query, response,
+                    &(struct sqs_error){"ServiceUnavailable", "The node is starting or stopping."});
+}
+
+void sqs_server_reject(const struct http_request *request, struct http_response *response, int error,
+                       const char *detail)
+{
+    const bool is_query = select_format(request, response);
+    if (error == ERR_SHUTTING_DOWN) {
+        reject_unavailable(is_query, response);
+        return;
+    }
+    const unsigned status = response->status;
+    struct sqs_error cause = {.type = error == ERR_PERMISSION ? "AccessDenied" : "InvalidParameterValue"};
+    snprintf(cause.message, sizeof(cause.message), "%s", detail);
+    write_rejection(is_query, response, &cause);
+    response->status = status;
+}
+
 bool sqs_server_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     struct sqs_server *server = data;
     if (response->state == NULL) {
-        bool is_query = http_header(request, "X-Amz-Target") == NULL;
-        response->content_type = is_query ? "text/xml; charset=utf-8" : "application/x-amz-json-1.0";
+        bool is_query = select_format(request, response);
         if (server->service == NULL || server->service->draining) {
             reject_unavailable(is_query, response);
             return true;

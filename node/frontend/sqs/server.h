@@ -31,6 +31,9 @@ void sqs_server_start(struct sqs_server *server, struct service *service);
 void sqs_server_stop(struct sqs_server *server);
 /* Implements http_options.admit_body for the server in `data`. */
 bool sqs_server_admit_body(void *data, const struct http_request *request, struct http_response *response);
+/* Implements http_options.reject. */
+void sqs_server_reject(const struct http_request *request, struct http_response *response, int error,
+                       const char *detail);
 /* Implements http_options.handler for the server in `data`. */
 bool sqs_server_handle(void *data, const struct http_request *request, struct http_response *response);
 

@@ -196,6 +196,13 @@ static void reject_login(const struct api *api, const struct http_request *reque
         http_login_challenge(api->service, request, response);
 }
 
+void api_reject(const struct api_dialect *dialect, const struct http_request *request,
+                struct http_response *response, int error, const char *detail)
+{
+    write_problem(response, response->status, error, detail);
+    dialect->finish(request, response);
+}
+
 bool api_admit_body(struct api *api, const struct http_request *request, struct http_response *response)
 {
     if (response->state == NULL && (api->service == NULL || api->service->draining)) {

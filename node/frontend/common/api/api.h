@@ -42,6 +42,9 @@ bool api_handle(struct api *api, const struct api_dialect *dialect, const struct
                 struct http_response *response);
 /* Works like http_options.admit_body. */
 bool api_admit_body(struct api *api, const struct http_request *request, struct http_response *response);
+/* Works like http_options.reject. Unlike the other functions, it may run on any thread. */
+void api_reject(const struct api_dialect *dialect, const struct http_request *request,
+                struct http_response *response, int error, const char *detail);
 /* Writes the OpenAPI document. */
 void api_describe(struct http_response *response);
 

@@ -17,7 +17,8 @@ struct api_dialect {
     const char *(*explain_missing)(const char *path);
     /* May be NULL. Changes the body of a request before its validation, or returns false and a reason. */
     bool (*prepare_body)(json_t *body, struct error *reason);
-    /* Adapts a complete response, which holds a result or problem details, to the client. */
+    /* Adapts a complete response, which holds a result or problem details, to the client. It must use
+     * only its arguments, because api_reject calls it on the HTTP thread. */
     void (*finish)(const struct http_request *request, struct http_response *response);
     /* Does not apply to DELETE, where an empty variable in a script would select more than was meant. */
     bool ignores_final_slash;

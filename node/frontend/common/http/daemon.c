@@ -248,16 +248,28 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
     return queue_reply(connection, response, reply);
 }
 
-static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
+/* Sends each response that does not come from the handler, so that all have the format of its protocol. */
+static enum MHD_Result reject(struct http_call *call, unsigned status, int error, const char *detail)
 {
     struct http_response response = {.status = status, .content_type = "text/plain; charset=utf-8"};
-    if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
-        http_add_header(&response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
     bytes_init(&response.body);
-    bytes_append(&response.body, text, strlen(text));
-    enum MHD_Result rv = queue_response(connection, &response);
+    if (call->http->options.reject != NULL)
+        call->http->options.reject(&call->request, &response, error, detail);
+    if (response.body.size == 0) {
+        if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
+            http_add_header(&response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
+        bytes_append(&response.body, detail, strlen(detail));
+        bytes_put_u8(&response.body, '\n');
+    }
+    enum MHD_Result rv = queue_response(call->connection, &response);
     bytes_close(&response.body); /* The body is already empty if libmicrohttpd took it. */
     return rv;
+}
+
+static enum MHD_Result reject_at_stop(struct http_call *call)
+{
+    return reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, ERR_SHUTTING_DOWN,
+                  "the node is stopping; use another node");
 }
 
 /* Passes the call to the event loop. Returns false if the listener is stopping. */
@@ -425,9 +437,7 @@ static enum MHD_Result ask_about_body(struct http_call *call, size_t length)
         call->response.body_verdict != 0)
         return MHD_YES;
     call->body_state = BODY_ASKING;
-    return post_call(call)
-               ? MHD_YES
-               : queue_text(call->connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
+    return post_call(call) ? MHD_YES : reject_at_stop(call);
 }
 
 /* Returns true if the body must be read, if only to discard it. Most clients read no response before they
@@ -463,12 +473,12 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
     if (http_uses_tls(call->http) && !accept_https_request(call->http, client_of(connection), &call->request))
         return MHD_NO;
     if (is_own_webhook(call))
-        return queue_text(connection, MHD_HTTP_FORBIDDEN, "a cluster does not accept its own webhooks\n");
+        return reject(call, MHD_HTTP_FORBIDDEN, ERR_PERMISSION, "a cluster does not accept its own webhooks");
     if (length != NULL && strtoull(length, NULL, 10) > length_max)
-        return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "the body is too large for this path\n");
+        return reject(call, MHD_HTTP_CONTENT_TOO_LARGE, ERR_TOO_LARGE, "the body is too large for this path");
     int count = MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add_parameter, &call->request);
     if (count > HTTP_QUERY_MAX || strlen(path) >= HTTP_PATH_SIZE)
-        return queue_text(connection, MHD_HTTP_URI_TOO_LONG, "the path or the query is too long\n");
+        return reject(call, MHD_HTTP_URI_TOO_LONG, ERR_TOO_LARGE, "the path or the query is too long");
     return ask_about_body(call, length != NULL ? strtoull(length, NULL, 10) : 0);
 }
 
@@ -530,12 +540,13 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return queue_response(connection, &call->response);
     }
     if (!call->is_writable && !http_is_read(&call->request))
-        return queue_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are served here\n");
+        return reject(call, MHD_HTTP_METHOD_NOT_ALLOWED, ERR_UNSUPPORTED,
+                      "only GET and HEAD are served here");
     /* The request of an evicted client can still be read, but must not keep the slot. */
     if (!set_busy(h, connection, true))
         return MHD_NO;
     if (!post_call(call))
-        return queue_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
+        return reject_at_stop(call);
     return MHD_YES;
 }
 

@@ -111,6 +111,12 @@ struct http_options {
     bool (*is_writable)(const char *path);
     /* Rewrites a path in place before any other use of it. Runs on the HTTP thread. May be NULL. */
     void (*normalize_path)(const char *method, char *path);
+    /* Writes the response for a request that the server rejects without `handler`, in the format of the
+     * path's protocol. `response` has the status, and `error` is its cause. Runs on the HTTP thread, possibly
+     * before the query is known. Without it, or if it writes no body, the response is `detail` as plain text.
+     */
+    void (*reject)(const struct http_request *request, struct http_response *response, int error,
+                   const char *detail);
     size_t body_max_bytes; /* Limit on the body of a request. 0 selects 2 MiB. */
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;

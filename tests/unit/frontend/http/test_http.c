@@ -21,6 +21,7 @@ struct fixture {
     struct http *http;
     unsigned requests;
     bool stopped;
+    struct http_response *waiting; /* That of the last request for /wait. */
     char path[HTTP_PATH_SIZE];
     size_t available_bytes;
     char users[64]; /* The initials, in the order in which work_as_user has served them. */
@@ -61,6 +62,7 @@ static bool handle_request(void *data, const struct http_request *request, struc
     }
     if (strcmp(path, "/wait") == 0 && out->state == NULL) {
         out->state = f;
+        f->waiting = out;
         out->cancel = http_resume;
         http_wait(out);
         return false;
@@ -84,6 +86,7 @@ static void start_with_limits(struct fixture *f, unsigned connections_max, unsig
                                          .responses = &f->responses,
                                          .host = "127.0.0.1",
                                          .handler = handle_request,
+                                         .reject = endpoints_reject,
                                          .data = f,
                                          .connections_max = connections_max,
                                          .request_timeout_ms = request_timeout_ms};
@@ -101,14 +104,19 @@ static void on_stopped(void *data)
     ((struct fixture *)data)->stopped = true;
 }
 
-static void stop(struct fixture *f)
+static void await_stop(struct fixture *f)
 {
-    http_stop(f->http, on_stopped, f);
     while (!f->stopped)
         env_run_once(f->env, true);
     fair_pool_close(&f->responses);
     metrics_close(&f->metrics);
     env_destroy(f->env);
+}
+
+static void stop(struct fixture *f)
+{
+    http_stop(f->http, on_stopped, f);
+    await_stop(f);
 }
 
 /* ---- a client that sends a text and reads until the server closes the connection ---- */
@@ -223,6 +231,54 @@ static void test_large_body_or_header_is_rejected(void **state)
     exchange(&c, &f, text);
     assert_int_equal(f.requests, 0);
     stop(&f);
+}
+
+static void ignore_cancellation(struct http_response *response)
+{
+    (void)response;
+}
+
+static void assert_rejected(struct fixture *f, const char *path, const char *head, const char *status,
+                            const char *type)
+{
+    char text[2 * HTTP_PATH_SIZE];
+    struct client c;
+    snprintf(text, sizeof(text), "GET %s%s" CLOSE, path, head);
+    exchange(&c, f, text);
+    assert_non_null(strstr(c.input, status));
+    assert_non_null(strstr(c.input, type));
+    assert_true((strstr(c.input, "Retry-After") != NULL) == (strstr(c.input, " 503 ") != NULL));
+}
+
+/* Lesson: a stopping node sent plain text to the clients of the API, which failed to parse it. */
+static void test_rejection_without_the_handler_has_the_format_of_its_path(void **state)
+{
+    (void)state;
+    static const char *const formats[][2] = {{"/v1/queues", "application/problem+json"},
+                                             {"/subjects", "\"error_code\""},
+                                             {"/livez", "text/plain"}};
+    char long_path[HTTP_PATH_SIZE + 16];
+    struct fixture f;
+    struct client waiting;
+    snprintf(long_path, sizeof(long_path), "/v1/%0*d", HTTP_PATH_SIZE, 0);
+    start(&f);
+    assert_rejected(&f, long_path, " HTTP/1.1\r\n", " 414 ", formats[0][1]);
+    for (size_t i = 0; i < 3; i++)
+        assert_rejected(&f, formats[i][0], " HTTP/1.1\r\nContent-Length: 1000000000\r\n", " 413 ",
+                        formats[i][1]);
+
+    client_open(&waiting, &f, "GET /wait HTTP/1.1\r\n" CLOSE);
+    while (f.waiting == NULL)
+        env_run_once(f.env, true);
+    f.waiting->cancel = ignore_cancellation; /* The request then keeps the stopping server open. */
+    http_stop(f.http, on_stopped, &f);
+    for (size_t i = 0; i < 3; i++)
+        assert_rejected(&f, formats[i][0], " HTTP/1.1\r\n", " 503 ", formats[i][1]);
+    http_resume(f.waiting);
+    while (!waiting.ended)
+        env_run_once(f.env, true);
+    env_stream_close(waiting.stream, NULL, NULL);
+    await_stop(&f);
 }
 
 static void test_readyz_gives_no_reason_when_access_control_is_enforced(void **state)
@@ -498,6 +554,7 @@ int main(void)
         cmocka_unit_test(test_get_and_head_return_the_handler_response),
         cmocka_unit_test(test_invalid_requests_do_not_reach_the_handler),
         cmocka_unit_test(test_large_body_or_header_is_rejected),
+        cmocka_unit_test(test_rejection_without_the_handler_has_the_format_of_its_path),
         cmocka_unit_test(test_readyz_gives_no_reason_when_access_control_is_enforced),
         cmocka_unit_test(test_health_check_passes_despite_idle_connections),
         cmocka_unit_test(test_health_check_passes_despite_unread_responses),
