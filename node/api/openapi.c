@@ -5,10 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 
-static json_t *describe_parameter(const struct field *f, const char *place)
+#define RESPONSES "#/components/responses/"
+
+/* A parameter is never an object, so its schema needs no place. */
+static json_t *describe_parameter(const struct field *f, const char *location)
 {
-    return json_pack("{ss ss sb ss so}", "name", f->name, "in", place, "required", f->flags & REQUIRED,
-                     "description", f->description, "schema", schema_of_field(f));
+    return json_pack("{ss ss sb ss so}", "name", f->name, "in", location, "required", f->flags & REQUIRED,
+                     "description", f->description, "schema", schema_of_field(f, (struct schema_place){0}));
 }
 
 static json_t *describe_parameters(const struct api_operation *o)
@@ -28,27 +31,24 @@ static json_t *describe_parameters(const struct api_operation *o)
     return list;
 }
 
-/* A result is open, because later versions may add fields. */
-static json_t *describe_content(const char *type, const struct field *fields, bool is_closed)
+static json_t *describe_content(const char *type, const struct field *fields, struct schema_place place)
 {
-    return fields != NULL ? json_pack("{s{so}}", type, "schema", schema_of_object(fields, is_closed)) : NULL;
+    return fields != NULL ? json_pack("{s{so}}", type, "schema", schema_of_object(fields, place)) : NULL;
 }
 
-static json_t *describe_operation(const struct api_operation *o, const char *section)
+static json_t *describe_operation(const struct api_operation *o, const char *section, json_t *schemas)
 {
     char status[16];
     snprintf(status, sizeof(status), "%u", operation_status(o));
-    json_t *body = describe_content("application/json", o->body, true);
-    json_t *responses = json_pack(
-        "{s{ss so*} s{ss}}", status, "description",
-        o->is_stream ? "Server-sent events. The schema describes the data of one." : "Success.", "content",
-        describe_content(o->is_stream ? "text/event-stream" : "application/json", o->result, false),
-        "default", "$ref", "#/components/responses/Problem");
-    /* The HTTP server sends these before the API sees the request. */
-    json_object_update_new(responses,
-                           json_pack("{s{ss} s{ss}}", "414", "description",
-                                     "The URL is too long. The body is not JSON.", "431", "description",
-                                     "The headers are too large. The body is not JSON."));
+    json_t *body =
+        describe_content("application/json", o->body, (struct schema_place){schemas, true, o->id, "Request"});
+    json_t *result = describe_content(o->is_stream ? "text/event-stream" : "application/json", o->result,
+                                      (struct schema_place){schemas, false, o->id, "Result"});
+    json_t *responses =
+        json_pack("{s{ss so*} s{ss} s{ss} s{ss}}", status, "description",
+                  o->is_stream ? "Server-sent events. The schema describes the data of one." : "Success.",
+                  "content", result, "414", "$ref", RESPONSES "HeadTooLarge", "431", "$ref",
+                  RESPONSES "HeadTooLarge", "default", "$ref", RESPONSES "Problem");
     return json_pack("{ss s[s] ss ss++ so so* so}", "operationId", o->id, "tags", section, "summary",
                      o->summary, "description", "Required right: ", o->right, ".", "parameters",
                      describe_parameters(o), "requestBody",
@@ -56,7 +56,7 @@ static json_t *describe_operation(const struct api_operation *o, const char *sec
                      "responses", responses);
 }
 
-static json_t *describe_paths(void)
+static json_t *describe_paths(json_t *schemas)
 {
     json_t *paths = json_object();
     const struct api_operation *o;
@@ -67,19 +67,26 @@ static json_t *describe_paths(void)
             method[k] = (char)tolower((unsigned char)o->method[k]);
         if (json_object_get(paths, o->path) == NULL)
             json_object_set_new(paths, o->path, json_object());
-        json_object_set_new(json_object_get(paths, o->path), method, describe_operation(o, section));
+        json_object_set_new(json_object_get(paths, o->path), method, describe_operation(o, section, schemas));
     }
     return paths;
 }
 
 json_t *openapi_create(void)
 {
-    json_t *problem = json_pack("{ss so}", "description", "An error, as problem details (RFC 9457).",
-                                "content", describe_content(PROBLEM_CONTENT_TYPE, problem_fields, false));
+    json_t *schemas = json_object();
+    json_t *problem =
+        describe_content(PROBLEM_CONTENT_TYPE, problem_fields, (struct schema_place){.components = schemas});
+    /* libmicrohttpd sends its own page if the head of a request exceeds its buffer. */
+    json_t *responses =
+        json_pack("{s{ss so} s{ss}}", "Problem", "description", "An error, as problem details (RFC 9457).",
+                  "content", problem, "HeadTooLarge", "description",
+                  "The URL or the headers are too large. The body may not be JSON.");
     json_t *schemes = json_pack("{s{ss ss} s{ss ss}}", "password", "type", "http", "scheme", "basic", "token",
                                 "type", "http", "scheme", "bearer");
     /* The empty requirement stands for an open cluster and for client certificates. */
-    return json_pack("{ss s{ss ss} s[{} {s[]} {s[]}] so s{s{so} so}}", "openapi", "3.1.0", "info", "title",
-                     "Flotilla", "version", "1", "security", "password", "token", "paths", describe_paths(),
-                     "components", "responses", "Problem", problem, "securitySchemes", schemes);
+    return json_pack("{ss s{ss ss} s[{} {s[]} {s[]}] so s{so so so}}", "openapi", "3.1.0", "info", "title",
+                     "Flotilla", "version", "1", "security", "password", "token", "paths",
+                     describe_paths(schemas), "components", "schemas", schemas, "responses", responses,
+                     "securitySchemes", schemes);
 }

@@ -10,7 +10,7 @@ const struct field problem_fields[] = {
     STRING("title", REQUIRED, "A description of the kind of error."),
     INTEGER("status", REQUIRED, "The HTTP status."),
     STRING("detail", REQUIRED, "The reason for this failure."),
-    {0},
+    NAMED("Problem"),
 };
 
 unsigned problem_status(int error)

@@ -1,5 +1,7 @@
 /* Validates JSON against the tables of schema.h, and translates them to JSON Schema. */
 #include "node/api/schema.h"
+#include "node/base/assert.h"
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
@@ -7,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PATH_SIZE = 160 };
+enum { PATH_SIZE = 160, SCHEMA_NAME_SIZE = 128 };
 
 #define FIELDS_FOREACH(f, fields) for (const struct field *f = (fields); f != NULL && f->name != NULL; f++)
 
@@ -148,18 +150,7 @@ json_t *schema_parse_parameter(const struct field *field, const char *text)
 
 /* ---- JSON Schema ---- */
 
-static json_t *schema_of_value(const struct field *f, bool is_closed);
-
-static json_t *describe_field(const struct field *f, bool is_closed)
-{
-    json_t *schema = schema_of_value(f, is_closed);
-    if (f->flags & LIST)
-        schema = json_pack("{ss so}", "type", "array", "items", schema);
-    json_object_set_new(schema, "description", json_string(f->description));
-    return schema;
-}
-
-static json_t *schema_of_value(const struct field *f, bool is_closed)
+static json_t *schema_of_value(const struct field *f, struct schema_place place)
 {
     json_int_t min = f->min, max = f->max;
     switch (f->type) {
@@ -177,23 +168,77 @@ static json_t *schema_of_value(const struct field *f, bool is_closed)
     case FIELD_MAP:
         return json_pack("{ss s{s[ss]}}", "type", "object", "additionalProperties", "type", "string", "null");
     default:
-        return schema_of_object(f->members, is_closed);
+        return schema_of_object(f->members, place);
     }
 }
 
-json_t *schema_of_field(const struct field *field)
+json_t *schema_of_field(const struct field *field, struct schema_place place)
 {
-    return describe_field(field, true);
+    place.role = field->name;
+    json_t *schema = schema_of_value(field, place);
+    if (field->flags & LIST)
+        schema = json_pack("{ss so}", "type", "array", "items", schema);
+    json_object_set_new(schema, "description", json_string(field->description));
+    return schema;
 }
 
-json_t *schema_of_object(const struct field *fields, bool is_closed)
+/* Appends a word in camel case or snake case, so that "retry_changes" becomes "RetryChanges". */
+static void append_capitalized(char name[SCHEMA_NAME_SIZE], const char *word)
+{
+    size_t size = strlen(name);
+    ASSERT(size + strlen(word) < SCHEMA_NAME_SIZE);
+    for (const char *at = word; *at != '\0'; at++)
+        if (*at != '_')
+            name[size++] = at == word || at[-1] == '_' ? (char)toupper((unsigned char)*at) : *at;
+    name[size] = '\0';
+}
+
+/* Returns the argument of NAMED, or NULL. */
+static const char *given_name(const struct field *fields)
+{
+    while (fields->name != NULL)
+        fields++;
+    return fields->description;
+}
+
+static const char *find_equal(json_t *components, const json_t *schema)
+{
+    const char *name;
+    json_t *component;
+    json_object_foreach (components, name, component)
+        if (json_equal(component, schema))
+            return name;
+    return NULL;
+}
+
+static json_t *describe_members(const struct field *fields, struct schema_place place)
 {
     json_t *properties = json_object(), *required = json_array();
     FIELDS_FOREACH (f, fields) {
-        json_object_set_new(properties, f->name, describe_field(f, is_closed));
+        json_object_set_new(properties, f->name, schema_of_field(f, place));
         if (f->flags & REQUIRED)
             json_array_append_new(required, json_string(f->name));
     }
     return json_pack("{ss so so sb}", "type", "object", "properties", properties, "required", required,
-                     "additionalProperties", !is_closed);
+                     "additionalProperties", !place.is_request);
+}
+
+json_t *schema_of_object(const struct field *fields, struct schema_place place)
+{
+    const char *given = given_name(fields);
+    char own[SCHEMA_NAME_SIZE] = "";
+    append_capitalized(own, given != NULL ? given : place.owner);
+    append_capitalized(own, given == NULL ? place.role : place.is_request ? "Input" : "");
+    place.owner = own;
+
+    json_t *schema = describe_members(fields, place);
+    const char *equal = given == NULL ? find_equal(place.components, schema) : NULL;
+    const char *name = equal != NULL ? equal : own;
+    const json_t *previous = json_object_get(place.components, name);
+    if (previous == NULL)
+        json_object_set(place.components, name, schema);
+    else if (!json_equal(previous, schema))
+        assert_failed("two different schemas have this name", __FILE__, __LINE__, name);
+    json_decref(schema);
+    return json_pack("{ss+}", "$ref", "#/components/schemas/", name);
 }

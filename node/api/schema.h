@@ -26,7 +26,7 @@ enum field_flag {
 
 enum { SCHEMA_ITEMS_MAX = 1000 }; /* Limit on the size of a list or map in a request. */
 
-/* An array of fields ends with {0}. */
+/* An array of fields ends with {0} or with NAMED. */
 struct field {
     const char *name;
     enum field_type type;
@@ -49,6 +49,11 @@ struct field {
 #define BOOLEAN(name, flags, text)              FIELD_OF(FIELD_BOOLEAN, name, flags, text, 0, 0, NULL)
 #define MAP(name, flags, text)                  FIELD_OF(FIELD_MAP, name, flags, text, 0, 0, NULL)
 #define OBJECT(name, flags, members, text)      FIELD_OF(FIELD_OBJECT, name, flags, text, 0, 0, members)
+/* Ends an array, and names its schema. Generated clients use that as the name of a type. */
+#define NAMED(schema_name)                                                                                   \
+    {                                                                                                        \
+        .description = schema_name                                                                           \
+    }
 
 /* Returns the field with this name, or NULL. `fields` may be NULL. */
 const struct field *schema_find(const struct field *fields, const char *name);
@@ -61,8 +66,19 @@ bool schema_check_result(const struct field *fields, json_t *object, struct erro
  * so that schema_check reports it, and NULL if the text is not UTF-8. */
 json_t *schema_parse_parameter(const struct field *field, const char *text);
 
-/* These return a new JSON Schema, in the dialect of OpenAPI 3.1. */
-json_t *schema_of_field(const struct field *field);
-json_t *schema_of_object(const struct field *fields, bool is_closed);
+/* The place of a schema in the OpenAPI document. */
+struct schema_place {
+    json_t *components; /* The schemas of all objects, by name. */
+    /* If true, objects allow no other members, and the names from NAMED get the suffix "Input". A result is
+     * open, because later versions may add fields. */
+    bool is_request;
+    /* For an array without NAMED: it takes the name of an equal schema, or else these two words together. */
+    const char *owner, *role;
+};
+
+/* These return a new JSON Schema, in the dialect of OpenAPI 3.1. It refers to `components` for each object,
+ * and adds those that are missing there. Two different schemas with one name abort. */
+json_t *schema_of_field(const struct field *field, struct schema_place place);
+json_t *schema_of_object(const struct field *fields, struct schema_place place);
 
 #endif

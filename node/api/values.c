@@ -17,7 +17,7 @@ const struct field header_fields[] = {
     STRING("name_base64", OPTIONAL, "The name, if it is binary."),
     STRING("value", OPTIONAL, "The value, as text."),
     STRING("value_base64", OPTIONAL, "The value, if it is binary."),
-    {0},
+    NAMED("RecordHeader"),
 };
 
 const struct field schema_use_fields[] = {
@@ -26,7 +26,7 @@ const struct field schema_use_fields[] = {
     STRING("subject", OPTIONAL, "A subject that has the schema, and that the user may read."),
     INTEGER("version", OPTIONAL, "The schema's version in that subject."),
     STRING("error", OPTIONAL, "The reason why the bytes were not decoded."),
-    {0},
+    NAMED("SchemaUse"),
 };
 
 static const struct field replaced_fields[] = {
@@ -35,14 +35,14 @@ static const struct field replaced_fields[] = {
     STRING("value_base64", OPTIONAL, "The previous value, if it is binary."),
     STRING("value_json", OPTIONAL, "The previous value as JSON text, if it was decoded with its schema."),
     OBJECT("value_schema", OPTIONAL, schema_use_fields, "Present if it starts with a schema id."),
-    {0},
+    NAMED("ReplacedValue"),
 };
 
 const struct field history_fields[] = {
     INTEGER("time_ms", REQUIRED, "The time of the event."),
     STRING("text", REQUIRED, "The event, as a sentence."),
     OBJECT("replaced", OPTIONAL | LIST, replaced_fields, "The values that an edit has replaced."),
-    {0},
+    NAMED("HistoryEvent"),
 };
 
 json_t *value_of_text(const char *text)

@@ -5,6 +5,7 @@ Every response is also checked against /openapi.json, and every operation must b
 import base64
 import concurrent.futures
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -39,11 +40,27 @@ def check_schema(schema, value, where):
             check_schema(member_schema, member, f"{where}.{name}")
 
 
+def expand(value, schemas):
+    """Replaces each reference to a schema with that schema."""
+    if isinstance(value, list):
+        return [expand(item, schemas) for item in value]
+    if not isinstance(value, dict):
+        return value
+    name = value.get("$ref", "").partition("#/components/schemas/")[2]
+    return expand(schemas[name], schemas) if name else {key: expand(member, schemas) for key, member in value.items()}
+
+
+@functools.cache
+def parse_document(text):
+    document = json.loads(text)
+    return expand(document, document["components"]["schemas"])
+
+
 class Client:
     def __init__(self, address, tls=None, login=None):
         self.address, self.tls = address, tls
         self.headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
-        self.document = json.loads(self.send("GET", "/openapi.json")[2])
+        self.document = parse_document(self.send("GET", "/openapi.json")[2])
         documented.update(o["operationId"] for methods in self.document["paths"].values() for o in methods.values())
 
     def connect(self):
@@ -258,7 +275,6 @@ def check_queues_and_exchanges(c, nodes):
     assert api("POST", queue + "/messages", {}, 404)["code"] == "unknown_queue"
 
     key = {"Idempotency-Key": "order-1"}
-    assert "dedup-window" in api("POST", queue + "/messages" + vhost, {}, 400, key)["detail"]
     api("PATCH", queue + vhost, {"settings": {"dedup-window": "1h"}})
     duplicates = [node("POST", queue + "/messages" + vhost, {"value": "one"}, headers=key)["duplicate"] for node in nodes[1:] + nodes[:1]]
     assert duplicates == [False, True, True]
@@ -305,6 +321,56 @@ def check_queues_and_exchanges(c, nodes):
     for q in api("GET", "/queues" + vhost)["items"]:
         api("DELETE", "/queues/" + urllib.parse.quote(q["name"], safe="") + vhost)
     api("DELETE", "/vhosts/eu%2Fshop")
+
+
+def check_keys_and_batches(c, nodes):
+    def send(api, queue, *messages):
+        results = api("POST", f"/queues/{queue}/messages/batch", {"messages": messages})["results"]
+        return [result["problem"]["status"] if "problem" in result else result["duplicate"] for result in results]
+
+    api = nodes[0]
+    queues = {"keys-plain": {}, "keys-split": {"partitions": "8"}, "keys-stream": {"stream": "true"},
+              "keys-attached": {"topic": "keys-stream"}, "keys-window": {"dedup-window": "1h"}}
+    for name, settings in queues.items():
+        api("PUT", "/queues/" + name, {"settings": settings})
+        keyed = [{"value": str(i), "idempotency_key": str(i)} for i in range(8)]
+        ordinary = {"value": "", "headers": {"message-id": "0"}}
+        assert send(api, name, *keyed, {"value_base64": "!"}, keyed[0], ordinary) == [False] * 8 + [400, True, name == "keys-window"]
+        assert send(nodes[1], name, *reversed(keyed)) == [True] * 8
+        assert nodes[2]("POST", f"/queues/{name}/messages", {}, headers={"Idempotency-Key": "3"})["duplicate"]
+    api("POST", "/queues/keys-missing/messages/batch", {"messages": [{}]}, 404)
+    assert send(api, "keys-plain") == []
+    assert send(api, "keys-plain", {"idempotency_key": "a", "headers": {"message-id": "b"}}, {"idempotency_key": "a", "headers": {"flotilla-dedup-id": ""}},
+                {"priority": 1, "headers": {"flotilla-priority": "2"}}) == [400] * 3
+
+    # A repetition reaches only the queue that lacks the message.
+    api("PUT", "/exchanges/keys", {"type": "fanout"})
+    for name in "keys-first", "keys-second":
+        api("PUT", "/queues/" + name, {"settings": {"priorities": "3"}})
+        api("POST", "/exchanges/keys/bind", {"destination": name})
+        published = api("POST", "/exchanges/keys/messages", {"value": "low"}, headers={"Idempotency-Key": "k"})
+        assert published["duplicate"] == (name == "keys-second")
+    api("POST", "/exchanges/keys/messages", {"value": "middle", "priority": 1})
+    for name in "keys-first", "keys-second":
+        send(api, name, {"value": "high", "priority": 2}, {"value": "later", "priority": 2, "delay_ms": 3600000})
+        assert values(api("POST", f"/queues/{name}/receive", {"limit": 9})["messages"]) == ["high", "middle", "low"]
+
+
+def test_keys_and_endpoints_follow_failures():
+    with cluster() as c:
+        nodes, urls = [Client(address) for address in c.addresses], ["http://" + address for address in c.addresses]
+        eventually(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls, "ready": True})
+        nodes[0]("PUT", "/queues/q", {"settings": {"partitions": "6"}})  # Each node leads some.
+        batch = {"messages": [{"idempotency_key": str(i)} for i in range(60)]}
+        assert nodes[0]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": False}] * 60
+        c.local("kill", "3")
+        assert nodes[1]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": True}] * 60
+        eventually(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:2], "ready": True})
+        c.local("kill", "2")
+        eventually(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:1], "ready": False})
+        c.local("kill", "1")
+        c.local("start")
+        assert nodes[2]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": True}] * 60
 
 
 def check_request_is_known_to_every_node(c, nodes):
@@ -749,7 +815,7 @@ def test_open_cluster():
     with cluster(STABLE_LEADERS, FEW_CONNECTIONS, "--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
-                      check_request_is_known_to_every_node,
+                      check_keys_and_batches, check_request_is_known_to_every_node,
                       check_offsets_and_trimming, check_subjects,
                       check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_tool_runs_any_operation, check_throttle_of_another_node, check_stop_of_another_node,
@@ -913,6 +979,8 @@ def check_every_operation_needs_a_right(anonymous, nobody):
                 assert nobody("GET", path)["user"] == "nobody"
             elif operation["operationId"] == "explainAccess":
                 nobody("POST", path, {**body, "user": "writer"}, 403)
+            elif operation["operationId"] == "getEndpoints":
+                assert "https://" + nobody.address in nobody("GET", path)["urls"]
             elif operation["operationId"] == "listOperations":
                 assert nobody("GET", path)["total"] > 0
             elif operation["operationId"] in ("getResult", "getSchemaById", "getOperation"):

@@ -184,8 +184,6 @@ def check_repeated_request_gets_the_first_result(c, api):
         return api("POST", "/queues/once/requests", body, status, {"Idempotency-Key": key})
 
     create(api, "once")
-    assert "dedup-window" in submit("a", 400)["detail"]
-    c.tool("queue", "alter", "once", "--dedup-window", "10m")
     accepted = [submit("a"), submit("a")]
     api("POST", take_request(api, "once"), {"value": "paid"})
     accepted.append(submit("a"))

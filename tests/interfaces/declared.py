@@ -102,6 +102,8 @@ def schema_facts(where, schema, is_input, is_required=False):
     yield " ".join([f"{where}:", *([types] if isinstance(types, str) else types), *limits, "always" if is_required and not is_input else ""])
     yield from (f"{where} accepts {value}" for value in schema.get("propertyNames", schema).get("enum", []))
     yield from described_facts(where, schema.get("description", ""), "accepts" if is_input else "may be")
+    if "$ref" in schema and "title" in schema:  # Generated clients have a type of this name.
+        yield f"{where} is named {schema['title']}"
     required = sorted(schema.get("required", []))
     if is_input and "properties" in schema:
         yield f"{where} requires {', '.join(required) or 'nothing'}"
@@ -119,7 +121,20 @@ def content_facts(where, message, is_input):
 
 
 def openapi():
-    return json.loads(table("openapi")[0])
+    """Returns the document with each schema in the place of its references, which keep its name as their title."""
+    document = json.loads(table("openapi")[0])
+
+    def expand(value):
+        if isinstance(value, list):
+            return [expand(item) for item in value]
+        if not isinstance(value, dict):
+            return value
+        assert value.get("type") != "object" or "properties" not in value or any(value is s for s in schemas.values()), f"no name: {value}"
+        name = value.get("$ref", "").partition("#/components/schemas/")[2]
+        return expand(schemas[name]) | {"title": name} | value if name else {key: expand(member) for key, member in value.items()}
+
+    schemas = document["components"]["schemas"]
+    return expand(document)
 
 
 def operations():

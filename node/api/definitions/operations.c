@@ -53,7 +53,7 @@ static const struct field file_fields[] = {
     STRING("text", REQUIRED, "The schema."),
     STRING("format", OPTIONAL,
            "AVRO, which is the default, PROTOBUF or JSON, unless the document has a format."),
-    {0},
+    NAMED("DefinitionFile"),
 };
 
 #define DOCUMENT_FIELDS                                                                                      \
@@ -80,7 +80,7 @@ static const struct field change_fields[] = {
     STRING("setting", REQUIRED, "The setting's name."),
     STRING("old", OPTIONAL, "Absent for the default. A secret is (hidden)."),
     STRING("new", OPTIONAL, "Absent for the default. A secret is (hidden)."),
-    {0},
+    NAMED("PropertyChange"),
 };
 static const struct field step_fields[] = {
     STRING("action", REQUIRED, "create, change, delete or keep."),
@@ -95,10 +95,11 @@ static const struct field step_fields[] = {
     STRING("on_failure", OPTIONAL, "What now happens to a failing message, if the step has changed that."),
     STRING("reason", OPTIONAL, "Why pruning keeps the definition."),
     OBJECT("error", OPTIONAL, problem_fields, "Present if the step has failed."),
-    {0},
+    NAMED("PlanStep"),
 };
-static const struct field mistake_fields[] = {
-    INTEGER("line", REQUIRED, "The line in the document."), STRING("text", REQUIRED, "What is wrong."), {0}};
+static const struct field mistake_fields[] = {INTEGER("line", REQUIRED, "The line in the document."),
+                                              STRING("text", REQUIRED, "What is wrong."),
+                                              NAMED("DefinitionMistake")};
 
 #define WARNINGS_FIELD STRING("warnings", REQUIRED | LIST, "Remarks for the user.")
 #define RESULT_FIELDS(steps_text)                                                                            \

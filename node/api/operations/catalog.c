@@ -6,18 +6,19 @@
         STRING("path", REQUIRED, "Its HTTP path."), STRING("summary", REQUIRED, "A description."),           \
         STRING("right", REQUIRED, "The right that it requires.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, NAMED("OperationSummary")};
 
 static const struct field argument_fields[] = {
     STRING("name", REQUIRED, "The name of a parameter, or of a member of the body."),
     STRING("type", REQUIRED, "string, integer, number, boolean, map, object or list."),
     BOOLEAN("required", REQUIRED, "False if it may be omitted."),
     STRING("description", REQUIRED, "Its meaning."),
-    {0},
+    NAMED("OperationArgument"),
 };
 
 static const struct field operation_fields[] = {
-    SUMMARY_FIELDS, OBJECT("arguments", REQUIRED | LIST, argument_fields, "Its arguments."), {0}};
+    SUMMARY_FIELDS, OBJECT("arguments", REQUIRED | LIST, argument_fields, "Its arguments."),
+    NAMED("Operation")};
 
 static json_t *summarize(const struct api_operation *o)
 {

@@ -39,13 +39,13 @@ static const struct field summary_fields[] = {
     POLICY_FIELDS,
     INTEGER("binding_count", REQUIRED, "The number of bindings of which it is the source."),
     INEXACT_FIELD,
-    {0}};
+    NAMED("ExchangeSummary")};
 static const struct field exchange_fields[] = {STRING("name", REQUIRED, "The exchange's name."),
                                                DEFINITION_FIELDS,
                                                POLICY_FIELDS,
                                                BINDING_LIST_FIELDS,
                                                INEXACT_FIELD,
-                                               {0}};
+                                               NAMED("Exchange")};
 
 static json_t *summarize(const struct exchange_meta *e)
 {
@@ -217,9 +217,9 @@ static void delete_exchange(struct api_call *call)
             "The headers to match, and x-match. A null value matches any value. For " EXCHANGE_SELECTOR_NAME \
             ": " BINDING_SELECTOR ". For " EXCHANGE_NOTIFICATION_NAME ": the subscription's attributes.")
 
-static const struct field binding_body[] = {BINDING_FIELDS, {0}};
-const struct field binding_fields[] = {
-    STRING("source", REQUIRED, "The exchange that routes."), BINDING_FIELDS, INEXACT_FIELD, {0}};
+static const struct field binding_body[] = {BINDING_FIELDS, NAMED("Binding")};
+const struct field binding_fields[] = {STRING("source", REQUIRED, "The exchange that routes."),
+                                       BINDING_FIELDS, INEXACT_FIELD, NAMED("Binding")};
 
 static bool has_zero(const void *data, size_t size)
 {

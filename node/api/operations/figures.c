@@ -79,7 +79,7 @@ const struct field compaction_fields[] = {
     INTEGER("dirty_bytes", REQUIRED, "The estimated size of the records from cleaned_offset on."),
     STRING("error", OPTIONAL, "The code of the error with which the last pass failed."),
     INTEGER("held_by", OPTIONAL, "A node whose replica is down or behind, and so delays the horizon."),
-    {0},
+    NAMED("Compaction"),
 };
 
 static const char *compaction_state(const struct cleaner_view *c)
@@ -254,7 +254,7 @@ static uint64_t count_unsettled(const struct queue_stats *s)
 }
 
 #define X(id, name, group, text) INTEGER(name, REQUIRED, "Messages that " text "."),
-const struct field queue_removed_fields[] = {QUEUE_RULE_TABLE(X){0}};
+const struct field queue_removed_fields[] = {QUEUE_RULE_TABLE(X) NAMED("QueueRemovals")};
 #undef X
 
 static json_t *describe_removed(const struct queue_stats *s)
@@ -271,7 +271,7 @@ const struct field queue_timing_fields[] = {
     INTEGER("p90_ms", REQUIRED, "Their estimated 90th percentile."),
     INTEGER("p99_ms", REQUIRED, "Their estimated 99th percentile."),
     INTEGER("max_ms", REQUIRED, "The longest of them."),
-    {0}};
+    NAMED("QueueTiming")};
 
 static void set_timing(json_t *item, const char *name, const struct durations *d)
 {

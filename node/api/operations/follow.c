@@ -336,8 +336,8 @@ static const struct field follow_parameters[] = {
     {0},
 };
 
-static const struct field event_fields[] = {
-    INTEGER("partition", REQUIRED, "The record's partition."), RECORD_FIELDS, {0}};
+static const struct field event_fields[] = {INTEGER("partition", REQUIRED, "The record's partition."),
+                                            RECORD_FIELDS, NAMED("RecordEvent")};
 
 const struct api_operation follow_operations[] = {
     {"followTopic", "GET", "/v1/topics/{topic}/events", "Follow a topic as server-sent events",

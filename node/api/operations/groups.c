@@ -62,7 +62,7 @@ static void finish_or_forward(struct group_req *req, int status)
         INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record. It is absent if one is unknown."), \
         STRING("topics", OPTIONAL | LIST, "The topics in which the group has an offset or a subscriber.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, FIGURE_FIELDS, {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, FIGURE_FIELDS, NAMED("GroupSummary")};
 static const struct field list_fields[] = {
     PAGE_RESULT(summary_fields),
     BOOLEAN("incomplete", OPTIONAL, "With figures: true if the groups of a missing coordinator are absent."),
@@ -164,7 +164,7 @@ static void list_groups(struct api_call *call)
 static const struct field assignment_fields[] = {
     STRING("topic", REQUIRED, "The topic's name."),
     INTEGER("partitions", REQUIRED | LIST, "The partitions' numbers, in ascending order."),
-    {0},
+    NAMED("MemberAssignment"),
 };
 
 static const struct field member_fields[] = {
@@ -181,7 +181,7 @@ static const struct field member_fields[] = {
     STRING("pattern", OPTIONAL, "The pattern to which it subscribes."),
     OBJECT("assigned", REQUIRED | LIST, assignment_fields, "The partitions that it may read now."),
     OBJECT("target", REQUIRED | LIST, assignment_fields, "The partitions that it owns after the rebalance."),
-    {0},
+    NAMED("GroupMember"),
 };
 
 static const struct field progress_fields[] = {
@@ -195,7 +195,7 @@ static const struct field progress_fields[] = {
     INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
     INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record; 0 only if there is none."),
     INTEGER("blocking_producer_id", OPTIONAL, "The producer whose open transaction holds the next record."),
-    {0},
+    NAMED("GroupPartition"),
 };
 
 static const struct field group_fields[] = {
@@ -205,7 +205,7 @@ static const struct field group_fields[] = {
            "The partitions with a committed offset or a subscriber. A topic that the members have dropped "
            "has no lag."),
     FIGURE_FIELDS,
-    {0},
+    NAMED("Group"),
 };
 
 /* Builds one row for each partition that a group uses. */

@@ -28,8 +28,8 @@
     NUMBER("committed_per_s", OPTIONAL, "The growth of a group's committed offsets."),                       \
         INTEGER("lag", OPTIONAL, "The number of its unread offsets.")
 
-const struct field object_sample_fields[] = {
-    TIME_FIELD, TOPIC_SAMPLE_FIELDS, QUEUE_SAMPLE_FIELDS, GROUP_SAMPLE_FIELDS, {0}};
+const struct field object_sample_fields[] = {TIME_FIELD, TOPIC_SAMPLE_FIELDS, QUEUE_SAMPLE_FIELDS,
+                                             GROUP_SAMPLE_FIELDS, NAMED("ActivitySample")};
 
 static const char *const topic_members[SERIES_VALUES] = {
     [TOPIC_SERIES_APPENDED] = "appended_per_s",
@@ -177,9 +177,9 @@ static void get_group_history(struct api_call *call)
                "is absent if it is unknown, as while a leader is missing."),                                 \
         BOOLEAN("omitted", REQUIRED, "True if there is no sample, and the limit history_series is reached.")
 
-static const struct field topic_sample[] = {TIME_FIELD, TOPIC_SAMPLE_FIELDS, {0}};
-static const struct field queue_sample[] = {TIME_FIELD, QUEUE_SAMPLE_FIELDS, {0}};
-static const struct field group_sample[] = {TIME_FIELD, GROUP_SAMPLE_FIELDS, {0}};
+static const struct field topic_sample[] = {TIME_FIELD, TOPIC_SAMPLE_FIELDS, NAMED("TopicSample")};
+static const struct field queue_sample[] = {TIME_FIELD, QUEUE_SAMPLE_FIELDS, NAMED("QueueSample")};
+static const struct field group_sample[] = {TIME_FIELD, GROUP_SAMPLE_FIELDS, NAMED("GroupSample")};
 
 const struct api_operation history_operations[] = {
     {"getTopicHistory", "GET", "/v1/topics/{topic}/history", "Get a topic's rate and size over the last hour",

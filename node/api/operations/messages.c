@@ -17,12 +17,12 @@
 #define DUPLICATE_FIELD(flags)                                                                               \
     BOOLEAN("duplicate", flags, "True if a queue had a message with this id already, and dropped this one.")
 
-static const struct field published_fields[] = {DUPLICATE_FIELD(REQUIRED), {0}};
+static const struct field published_fields[] = {DUPLICATE_FIELD(REQUIRED), NAMED("Published")};
 
 static const struct field batch_message_fields[] = {
     PUBLISH_FIELDS,
     STRING_IN("idempotency_key", OPTIONAL, 1, IDEMPOTENCY_KEY_MAX, "Works like the header Idempotency-Key."),
-    {0},
+    NAMED("BatchMessage"),
 };
 static const struct field batch_body[] = {OBJECT("messages", REQUIRED | LIST, batch_message_fields,
                                                  "The messages, which are stored in this order."),
@@ -30,7 +30,7 @@ static const struct field batch_body[] = {OBJECT("messages", REQUIRED | LIST, ba
 static const struct field batch_result_fields[] = {
     DUPLICATE_FIELD(OPTIONAL),
     OBJECT("problem", OPTIONAL, problem_fields, "The reason why this message has failed."),
-    {0},
+    NAMED("BatchMessageResult"),
 };
 static const struct field batch_results_fields[] = {
     OBJECT("results", REQUIRED | LIST, batch_result_fields, "The result of each message, in order."), {0}};

@@ -20,7 +20,7 @@ static json_t *copy_rows(struct api_call *call)
 const struct field skipped_fields[] = {
     INTEGER("start_offset", REQUIRED, "The first skipped offset."),
     INTEGER("end_offset", REQUIRED, "The offset at which the partition continues."),
-    {0},
+    NAMED("SkippedOffsets"),
 };
 
 static void add_skips(json_t *row, const struct replica_view *replica)
@@ -170,13 +170,13 @@ static const struct field changed_fields[] = {
     INTEGER("before", OPTIONAL, "The previous offset, if there was one."),
     INTEGER("after", REQUIRED, "The new offset."),
     INTEGER("records", OPTIONAL, "For a trim: the number of offsets in between that were not skipped."),
-    {0},
+    NAMED("ChangedPosition"),
 };
 
 const struct field position_result_fields[] = {
     BOOLEAN("dry_run", REQUIRED, "True if nothing was changed."),
     OBJECT("partitions", REQUIRED | LIST, changed_fields, "The selected partitions."),
-    {0},
+    NAMED("PositionChange"),
 };
 
 bool position_check(struct api_call *call)
@@ -339,7 +339,7 @@ const struct api_operation leader_operations[] = {
     {0},
 };
 
-static const struct field offset_fields[] = {OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, {0}};
+static const struct field offset_fields[] = {OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, NAMED("PartitionOffsets")};
 
 const struct api_operation offset_operations[] = {
     {"listOffsets", "GET", "/v1/topics/{topic}/offsets", "List the start, end and size of each partition",

@@ -78,17 +78,14 @@ void api_set_setting_sources(json_t *item, const struct queue_meta *q)
         INTEGER("conflict_count", REQUIRED,                                                                  \
                 "The number of those queues that cannot have one of its values.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, NAMED("PolicySummary")};
 static const struct field conflict_fields[] = {
     STRING("queue", REQUIRED, "The queue's name."),
-    STRING("reason", REQUIRED, "The value that is not in effect, and why."),
-    {0}};
+    STRING("reason", REQUIRED, "The value that is not in effect, and why."), NAMED("PolicyConflict")};
 static const struct field policy_fields[] = {
-    SUMMARY_FIELDS,
-    STRING("queues", REQUIRED | LIST, "The first 1,000 queues and streams that have it."),
+    SUMMARY_FIELDS, STRING("queues", REQUIRED | LIST, "The first 1,000 queues and streams that have it."),
     STRING("exchanges", REQUIRED | LIST, "The first 1,000 exchanges that have it."),
-    OBJECT("conflicts", REQUIRED | LIST, conflict_fields, "The first 1,000 conflicts."),
-    {0}};
+    OBJECT("conflicts", REQUIRED | LIST, conflict_fields, "The first 1,000 conflicts."), NAMED("Policy")};
 static const struct field put_result[] = {
     SUMMARY_FIELDS,
     BOOLEAN("created", REQUIRED, "False if a policy with this name existed."),

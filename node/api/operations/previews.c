@@ -563,19 +563,17 @@ static const struct field change_fields[] = {
     STRING_IN("name", REQUIRED, 1, QUEUE_NAME_MAX, "The name of the queue or the policy."),
     MAP("settings", OPTIONAL,
         "The new values; null resets one. A policy also has pattern, priority and apply-to here."),
-    {0}};
+    NAMED("PlannedChange")};
 static const struct field removal_fields[] = {
     STRING("vhost", REQUIRED, "The virtual host."),
     STRING("queue", REQUIRED, "The queue's name."),
     INTEGER("count", OPTIONAL, "The messages that it would drop or make dead letters. Absent if unknown."),
     BOOLEAN("is_upper_limit", REQUIRED, "True if they may be fewer."),
     STRING("text", REQUIRED, "A sentence with the count, the messages' fate and the settings that cause it."),
-    {0}};
+    NAMED("RemovalPreview")};
 static const struct field summary_fields[] = {
-    STRING("vhost", REQUIRED, "The virtual host."),
-    STRING("queue", REQUIRED, "The queue's name."),
-    STRING("on_failure", REQUIRED, "What would happen to a failing message."),
-    {0}};
+    STRING("vhost", REQUIRED, "The virtual host."), STRING("queue", REQUIRED, "The queue's name."),
+    STRING("on_failure", REQUIRED, "What would happen to a failing message."), NAMED("RetryChange")};
 
 const struct api_operation preview_operations[] = {
     {"previewRemovals", "POST", "/v1/removal-previews",

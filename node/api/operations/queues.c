@@ -16,7 +16,8 @@
 #include <stdio.h>
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
-const struct field created_fields[] = {BOOLEAN("created", REQUIRED, "False if it existed already."), {0}};
+const struct field created_fields[] = {BOOLEAN("created", REQUIRED, "False if it existed already."),
+                                       NAMED("Declared")};
 
 struct definition_req *api_definition_req(struct api_call *call)
 {
@@ -84,8 +85,7 @@ static const struct field vhost_fields[] = {
     STRING("name", REQUIRED, "The virtual host's name."),
     STRING("default_queue_type", REQUIRED, "The type of a durable queue that AMQP declares without one."),
     STRING("description", OPTIONAL, "A text for people."),
-    STRING("tags", OPTIONAL, "Words for people and tools, separated by commas."),
-    {0}};
+    STRING("tags", OPTIONAL, "Words for people and tools, separated by commas."), NAMED("Vhost")};
 static const struct field vhost_body[] = {
     STRING("default_queue_type", OPTIONAL,
            AMQP_QUEUE_TYPE_NAMES ". It also changes an existing virtual host, but none of its queues."),
@@ -189,16 +189,15 @@ static void delete_vhost(struct api_call *call)
         MANAGEMENT_FIELDS, QUEUE_POLICY_FIELDS, INEXACT_FIELD
 
 static const struct field summary_fields[] = {
-    SUMMARY_FIELDS,
-    QUEUE_FIGURE_FIELDS,
+    SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS,
     OBJECT("sample", OPTIONAL, object_sample_fields, "With `backlog`: the newest sample in its history."),
-    {0}};
+    NAMED("QueueSummary")};
 static const struct field position_fields[] = {
     INTEGER("partition", REQUIRED, "The partition."),
     INTEGER("ack_floor", REQUIRED, "No message below this offset is unsettled."),
     INTEGER("next_offset", REQUIRED, "The first offset that the queue has not examined."),
     INTEGER("end_offset", REQUIRED, "The offset after the last record."),
-    {0},
+    NAMED("QueuePosition"),
 };
 static const struct field queue_fields[] = {
     SUMMARY_FIELDS,
@@ -209,7 +208,7 @@ static const struct field queue_fields[] = {
     QUEUE_FIGURE_FIELDS,
     OBJECT("positions", OPTIONAL | LIST, position_fields, "The progress in each partition."),
     OBJECT("redrive", OPTIONAL, redrive_fields, "The newest redrive."),
-    {0},
+    NAMED("Queue"),
 };
 
 static void set_partitions(const struct session *session, json_t *item, const struct queue_meta *q)

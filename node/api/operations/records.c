@@ -366,7 +366,7 @@ static const struct field read_parameters[] = {
 };
 
 static const struct field read_fields[] = {
-    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, {0}}),
+    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, NAMED("StoredRecord")}),
            "Committed records, oldest first. There may be fewer than the limit although more follow."),
     INTEGER("next_offset", REQUIRED, "The offset for the next request."),
     INTEGER("start_offset", REQUIRED, "The offset at which the partition starts."),

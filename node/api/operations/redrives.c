@@ -24,7 +24,7 @@ const struct field redrive_fields[] = {
     INTEGER("moved", OPTIONAL, "The messages taken so far. Those that are in flight are passed over."),
     INTEGER("moving", OPTIONAL, "While it is active: the queue's messages that have not arrived yet."),
     STRING("error", OPTIONAL, "The reason of a failure."),
-    {0},
+    NAMED("Redrive"),
 };
 
 static json_t *text_if_set(const char *text)
@@ -249,7 +249,7 @@ static const struct field start_body[] = {
     INTEGER_IN("rate", OPTIONAL, 1, INT32_MAX, "The most messages per second."),
     SELECTION_FIELDS,
     LISTED_FIELD,
-    {0},
+    NAMED("Redrive"),
 };
 
 const struct api_operation redrive_operations[] = {

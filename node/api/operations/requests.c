@@ -89,7 +89,7 @@ static const struct field fetch_parameters[] = {
     INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The longest wait for the reply."),
     {0},
 };
-static const struct field reply_fields[] = {RECORD_FIELDS, {0}};
+static const struct field reply_fields[] = {RECORD_FIELDS, NAMED("StoredRecord")};
 static const struct field request_fields[] = {
     STRING("id", REQUIRED, "The request's default correlation-id, and the webhook-id of its callback."),
     STRING("url", REQUIRED, "The path of the result, on any node."),
@@ -98,7 +98,7 @@ static const struct field request_fields[] = {
             "The time at which the result expires, in milliseconds since 1970."),
     BOOLEAN("duplicate", OPTIONAL, "With an Idempotency-Key: true if the request was accepted before."),
     OBJECT("reply", OPTIONAL, reply_fields, "The worker's reply, if the state is done."),
-    {0},
+    NAMED("StoredRequest"),
 };
 
 const struct api_operation request_operations[] = {

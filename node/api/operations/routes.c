@@ -30,7 +30,7 @@ static const struct field route_fields[] = {
     STRING("owner", OPTIONAL, "A user, or for a team's group Scope:SCOPE, unless it is unknown or hidden."),
     STRING("state", REQUIRED, STATES ". A restricted route serves other users than its owner."),
     STRING("reason", OPTIONAL, "Why it is not running."),
-    {0},
+    NAMED("Route"),
 };
 
 const struct field route_list_fields[] = {
@@ -38,7 +38,7 @@ const struct field route_list_fields[] = {
     BOOLEAN("omitted", REQUIRED, "True if there are other routes, which the user may not describe."),
     BOOLEAN("incomplete", REQUIRED,
             "True if a coordinator of groups is missing, or the list has reached 1,000."),
-    {0},
+    NAMED("RouteList"),
 };
 
 static json_t *optional_text(const char *text)

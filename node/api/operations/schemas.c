@@ -261,10 +261,10 @@ static const struct field reference_fields[] = {
     STRING("name", REQUIRED, "Avro's full type name, Protobuf's import path, or JSON Schema's $ref."),
     SUBJECT,
     INTEGER_IN("version", REQUIRED, -1, INT32_MAX, "The version. In a request, -1 selects the latest."),
-    {0},
+    NAMED("SchemaReference"),
 };
-static const struct field version_fields[] = {VERSION_FIELDS, {0}};
-static const struct field schema_fields[] = {VERSION_FIELDS, TEXT_FIELDS, {0}};
+static const struct field version_fields[] = {VERSION_FIELDS, NAMED("SchemaVersion")};
+static const struct field schema_fields[] = {VERSION_FIELDS, TEXT_FIELDS, NAMED("RegisteredSchema")};
 static const struct field verdict_fields[] = {
     BOOLEAN("compatible", REQUIRED, "True if there are no problems."),
     STRING("problems", REQUIRED | LIST,
@@ -275,12 +275,12 @@ static const struct field verdict_fields[] = {
 static const struct field setting_fields[] = {
     STRING("value", REQUIRED, "The value that applies."),
     STRING("source", REQUIRED, "subject or global."),
-    {0},
+    NAMED("SchemaSetting"),
 };
 static const struct field settings_fields[] = {
     OBJECT("compatibility", REQUIRED, setting_fields, "How a new version must relate to earlier ones."),
     OBJECT("mode", REQUIRED, setting_fields, "Which changes are allowed."),
-    {0},
+    NAMED("SchemaSettings"),
 };
 static const struct field setting_change_fields[] = {
     SETTINGS_SUBJECT,

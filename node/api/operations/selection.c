@@ -7,7 +7,7 @@
 const struct field message_position_fields[] = {
     INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The queue's partition."),
     INTEGER_IN("offset", REQUIRED, 0, INT64_MAX - 1, "The position in the partition."),
-    {0},
+    NAMED("MessagePosition"),
 };
 
 /* Appends a condition unless `value` is NULL, and returns the new end of `text`. */

@@ -107,8 +107,8 @@ static void delete_record(struct api_call *call)
 
 static const struct field subject_fields[] = {STRING("name", REQUIRED, "The subject."),
                                               INTEGER("records", REQUIRED, "The number of its records."),
-                                              {0}};
-static const struct field record_fields[] = {RECORD_FIELDS, {0}};
+                                              NAMED("TopicSubject")};
+static const struct field record_fields[] = {RECORD_FIELDS, NAMED("StoredRecord")};
 
 const struct api_operation subject_operations[] = {
     {"listTopicSubjects", "GET", "/v1/topics/{topic}/subjects", "Count the records of a stream by subject",

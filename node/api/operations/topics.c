@@ -69,7 +69,7 @@ static const struct field migration_fields[] = {
     STRING("state", REQUIRED, "copying, while other producers are rejected, or complete."),
     STRING("source", OPTIONAL, "The id of the source cluster."),
     INTEGER("end_offsets", OPTIONAL, "The sum of the end offsets at the cutover."),
-    {0},
+    NAMED("TopicMigration"),
 };
 
 #define SUMMARY_FIELDS                                                                                       \
@@ -90,7 +90,7 @@ static const struct field listed_fields[] = {
     INTEGER("under_replicated", REQUIRED, "Partitions with a leader, and a replica that is not in sync."),
     INTEGER("moving", REQUIRED, "Partitions whose replicas are moving."),
     TOPIC_FIGURE_FIELDS,
-    {0},
+    NAMED("TopicSummary"),
 };
 
 #define REPLICA_FIELDS                                                                                       \
@@ -105,10 +105,10 @@ static const struct field listed_fields[] = {
         INTEGER("removing", REQUIRED | LIST, "The replicas that a move is removing."),                       \
         BOOLEAN("pinned", REQUIRED, "True if an operator has placed it, so that balancing leaves it alone.")
 
-static const struct field partition_fields[] = {
-    INTEGER("partition", REQUIRED, "The partition's number."), REPLICA_FIELDS, {0}};
-static const struct field detail_fields[] = {
-    OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, REPLICA_FIELDS, PARTITION_FIGURE_FIELDS, {0}};
+static const struct field partition_fields[] = {INTEGER("partition", REQUIRED, "The partition's number."),
+                                                REPLICA_FIELDS, NAMED("Partition")};
+static const struct field detail_fields[] = {OFFSET_ROW_FIELDS, REMOTE_ROW_FIELDS, REPLICA_FIELDS,
+                                             PARTITION_FIGURE_FIELDS, NAMED("PartitionDetails")};
 
 static const struct field topic_fields[] = {
     SUMMARY_FIELDS,
@@ -120,10 +120,10 @@ static const struct field topic_fields[] = {
     OBJECT("partition_details", OPTIONAL | LIST, detail_fields, "All partitions, if figures is true."),
     OBJECT("receivers", OPTIONAL, route_list_fields,
            "The groups, and then all routes that can carry its records on, if figures is true."),
-    {0},
+    NAMED("Topic"),
 };
 
-const struct field partition_page_fields[] = {PAGE_RESULT(partition_fields), {0}};
+const struct field partition_page_fields[] = {PAGE_RESULT(partition_fields), NAMED("PartitionPage")};
 
 static json_t *create_summary(const char *name, const uint8_t id[TOPIC_ID_SIZE], bool is_internal,
                               uint32_t partitions, uint32_t replicas)
@@ -334,7 +334,7 @@ static void list_partitions(struct api_call *call)
 
 static const struct field assignment_fields[] = {
     INTEGER_IN("replicas", REQUIRED | LIST, 0, UINT32_MAX, "The nodes, with the preferred leader first."),
-    {0}};
+    NAMED("ReplicaAssignment")};
 
 static const struct field create_fields[] = {
     STRING_IN("name", REQUIRED, 1, TOPIC_NAME_MAX, "Letters, digits, dots, underscores and hyphens."),

@@ -8,7 +8,7 @@
 static const struct field group_fields[] = {
     STRING("name", REQUIRED, "The group's name."),
     BOOLEAN("passed", REQUIRED, "True if the group has committed an offset beyond the message."),
-    {0},
+    NAMED("TracedGroup"),
 };
 
 static const struct field event_fields[] = {
@@ -24,7 +24,7 @@ static const struct field event_fields[] = {
     STRING("reason", OPTIONAL, "Why it has failed or become a dead letter, or the rule that has removed it."),
     STRING("error", OPTIONAL, "The first 512 bytes of the consumer's error text."),
     INTEGER("until_ms", OPTIONAL | CLUSTER_TIME, "The end of a wait."),
-    {0},
+    NAMED("TraceEvent"),
 };
 
 static const struct field queue_fields[] = {
@@ -37,7 +37,7 @@ static const struct field queue_fields[] = {
     INTEGER("failures", OPTIONAL, "The number of failed deliveries, if it is still known."),
     INTEGER("due_ms", OPTIONAL, "The time at which a delayed message becomes ready."),
     OBJECT("events", REQUIRED | LIST, event_fields, "What was recorded about the message, oldest first."),
-    {0},
+    NAMED("TracedQueue"),
 };
 
 static const struct field death_fields[] = {
@@ -45,7 +45,7 @@ static const struct field death_fields[] = {
     STRING("reason", REQUIRED, "rejected, delivery_limit, expired or maxlen."),
     INTEGER("count", REQUIRED, "The number of times that this has happened."),
     INTEGER("time_ms", REQUIRED, "The first of these times."),
-    {0},
+    NAMED("TracedDeath"),
 };
 
 static const struct field message_fields[] = {
@@ -65,7 +65,7 @@ static const struct field message_fields[] = {
     OBJECT("groups", REQUIRED | LIST, group_fields,
            "The groups with an offset or an owner in the partition."),
     OBJECT("queues", REQUIRED | LIST, queue_fields, "The queues that read the partition."),
-    {0},
+    NAMED("TracedMessage"),
 };
 
 static const struct field trace_parameters[] = {
@@ -80,7 +80,7 @@ static const struct field trace_result[] = {
     BOOLEAN("complete", REQUIRED, "True if there are no problems."),
     STRING("problems", REQUIRED | LIST, "The reasons why something may be missing."),
     OBJECT("messages", REQUIRED | LIST, message_fields, "The messages, sorted by time."),
-    {0},
+    NAMED("Trace"),
 };
 
 static const unsigned char *bytes_of(ProtobufCBinaryData field, bool is_present)

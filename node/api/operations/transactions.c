@@ -23,13 +23,13 @@
         INTEGER("partition_count", REQUIRED,                                                                 \
                 "The number of its partitions, including deleted and hidden ones.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, NAMED("TransactionSummary")};
 
 static const struct field transaction_fields[] = {
     SUMMARY_FIELDS,
     OBJECT("partitions", REQUIRED | LIST, ((const struct field[]){ROW_FIELDS, {0}}),
            "The partitions of a transaction that is not complete."),
-    {0},
+    NAMED("Transaction"),
 };
 
 /* Returns -1 unless the transaction is unfinished. */
@@ -189,7 +189,7 @@ static const struct field open_fields[] = {
     PRODUCER_FIELDS,
     INTEGER("first_offset", REQUIRED, "The offset at which readers of committed records wait."),
     INTEGER("last_timestamp_ms", REQUIRED, "The timestamp of the producer's last record."),
-    {0},
+    NAMED("OpenTransaction"),
 };
 
 static void add_open(void *views, const struct producer_view *view)

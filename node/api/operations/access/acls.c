@@ -21,7 +21,7 @@ const struct field acl_fields[] = {
     STRING("name", OPTIONAL, "The resource's name, a prefix, or *. Only the cluster needs none."),
     STRING("pattern", OPTIONAL, "literal, which is the default, or prefixed."),
     STRING("host", OPTIONAL, "The client's IP address. The default is *."),
-    {0},
+    NAMED("AclRule"),
 };
 
 static const struct acl rule_defaults = {
@@ -128,7 +128,7 @@ static const struct field change_fields[] = {
     OBJECT("rules", REQUIRED | LIST, acl_fields, "The first 1,000 rules that were added or deleted."),
     INTEGER("total", REQUIRED, "The number of those rules. A repeated deletion finds none."),
     ACCESS_CHANGE_FIELDS,
-    {0},
+    NAMED("AclChange"),
 };
 
 static struct admin_req *start_change(struct api_call *call)

@@ -20,7 +20,7 @@ static const struct field permission_fields[] = {
     USER_FIELD(REQUIRED),
     PERMISSION_FIELDS,
     BOOLEAN("modified", OPTIONAL, "True if one of its ACLs has been deleted since it was set."),
-    {0},
+    NAMED("Permission"),
 };
 
 static void add_permission(void *data, const Flotilla__PermissionRecord *record, bool is_modified)

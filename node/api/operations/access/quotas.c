@@ -20,7 +20,7 @@ const struct field quota_fields[] = {
     QUOTA_FIELDS,
     INTEGER("storage_used_bytes", OPTIONAL,
             "What counts against storage_bytes, if known; for default_user, the most of any user."),
-    {0},
+    NAMED("Quota"),
 };
 
 static const char *const limit_names[QUOTA_KINDS] = {

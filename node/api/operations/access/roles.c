@@ -17,9 +17,9 @@ enum { PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX, LISTED_USERS_MA
                "The first 1,000 users that have it by name, or in a list the first 20."),                    \
         INTEGER("user_count", REQUIRED, "The number of those users.")
 
-static const struct field role_fields[] = {ROLE_FIELDS, {0}};
+static const struct field role_fields[] = {ROLE_FIELDS, NAMED("RoleSummary")};
 static const struct field description_fields[] = {
-    ROLE_FIELDS, OBJECT("rules", REQUIRED | LIST, acl_fields, "Its first 1,000 rules."), {0}};
+    ROLE_FIELDS, OBJECT("rules", REQUIRED | LIST, acl_fields, "Its first 1,000 rules."), NAMED("Role")};
 
 static json_t *summarize(const struct role_view *role, size_t users_max)
 {
@@ -200,7 +200,7 @@ static const struct field membership_parameters[] = {
     ROLE_PARAMETER,
     STRING_IN("user", REQUIRED, 1, USER_NAME_MAX, "A user, who needs no password, or * for all."),
     {0}};
-static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, {0}};
+static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, NAMED("AccessChange")};
 
 const struct api_operation role_operations[] = {
     {"listRoles", "GET", "/v1/roles", "List the roles; createAcls creates one",

@@ -24,7 +24,7 @@
         STRING("imported", OPTIONAL,                                                                         \
                "While it has neither: md5, sha256 or sha512, or none for no password.")
 
-static const struct field user_fields[] = {USER_FIELDS, {0}};
+static const struct field user_fields[] = {USER_FIELDS, NAMED("UserSummary")};
 
 static const struct field description_fields[] = {
     USER_FIELDS,
@@ -32,14 +32,14 @@ static const struct field description_fields[] = {
     INTEGER("rule_count", REQUIRED, "The number of those rules."),
     OBJECT("quotas", OPTIONAL | LIST, quota_fields,
            "The first 1,000 quotas that name the user, if the client may read them."),
-    {0},
+    NAMED("User"),
 };
 
 static const struct field key_fields[] = {
     STRING("user", REQUIRED, "The user as which the key's clients act."),
     STRING("access_key_id", REQUIRED, "The key's id."),
     INTEGER("created_ms", REQUIRED | CLUSTER_TIME, "The time of its creation, in milliseconds since 1970."),
-    {0},
+    NAMED("AccessKey"),
 };
 
 static const struct field session_fields[] = {
@@ -206,10 +206,10 @@ static const struct field credential_fields[] = {
     ITERATIONS_FIELD(REQUIRED, "The iterations with which the password was salted."),
     STRING("salt_base64", REQUIRED, "1 to 64 random bytes."),
     STRING("salted_password_base64", REQUIRED, "The SaltedPassword of RFC 5802, which suffices to log in."),
-    {0},
+    NAMED("Credential"),
 };
 
-static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, {0}};
+static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, NAMED("AccessChange")};
 
 struct admin_req *api_access_req(struct api_call *call)
 {
@@ -279,7 +279,7 @@ static const struct field salt_fields[] = {
     STRING("mechanism", REQUIRED, "SCRAM-SHA-256 or SCRAM-SHA-512."),
     INTEGER("iterations", REQUIRED, "The iterations of the stored credential."),
     STRING("salt_base64", REQUIRED, "Its salt."),
-    {0},
+    NAMED("Salt"),
 };
 static const struct field verdict_fields[] = {
     BOOLEAN("matches", REQUIRED, "True if the credentials are those of the user's password."),

@@ -471,12 +471,12 @@ const struct field message_holder_fields[] = {
     INTEGER("deadline_ms", OPTIONAL | CLUSTER_TIME,
             "The time at which the lease ends, unless it is extended."),
     STRING("to", OPTIONAL, "The target of a redrive."),
-    {0},
+    NAMED("MessageHolder"),
 };
 static const struct field position_fields[] = {
     INTEGER("partition", REQUIRED, "The queue's partition."),
     INTEGER("offset", REQUIRED, "The position in the partition."),
-    {0},
+    NAMED("HeldMessage"),
 };
 static const struct field consumer_fields[] = {
     CLIENT_FIELDS,
@@ -484,7 +484,7 @@ static const struct field consumer_fields[] = {
     INTEGER("unacknowledged", OPTIONAL, "The number of messages that it holds."),
     INTEGER("oldest_age_ms", OPTIONAL, "The time since it got the oldest of them."),
     OBJECT("message", OPTIONAL, position_fields, "The first of them in the partition of the oldest."),
-    {0},
+    NAMED("Consumer"),
 };
 static const struct field consumers_result[] = {
     PAGE_RESULT(consumer_fields),

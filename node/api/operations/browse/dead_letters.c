@@ -19,7 +19,7 @@ const struct field dead_letter_group_fields[] = {
     INTEGER("oldest_ms", REQUIRED, "The time of the first death."),
     INTEGER("newest_ms", REQUIRED, "The time of the last death."),
     STRING("filter", OPTIONAL, "Selects exactly this group. It is absent if a header is binary."),
-    {0},
+    NAMED("DeadLetterGroup"),
 };
 
 static void put_text(struct bytes *out, const char *text)

@@ -153,7 +153,7 @@ static const struct field edge_fields[] = {
     OBJECT("from_sample", OPTIONAL, object_sample_fields, "The newest sample in the source's history."),
     OBJECT("to_sample", OPTIONAL, object_sample_fields,
            "That of the destination; for a group, on this topic."),
-    {0},
+    NAMED("FlowEdge"),
 };
 
 static const struct field graph_fields[] = {

@@ -390,7 +390,7 @@ static const struct field message_fields[] = {
     OBJECT("holder", OPTIONAL, message_holder_fields, "The holder of a message that is in flight or moving."),
     INTEGER("deliveries", OPTIONAL, "The number of deliveries so far, unless it is settled."),
     INTEGER("failures", OPTIONAL, "The number of failed deliveries, unless it is settled."),
-    {0},
+    NAMED("QueueMessage"),
 };
 static const struct field browse_parameters[] = {
     QUEUE_PARAMETER,
@@ -421,7 +421,8 @@ static const struct field count_body[] = {
     LISTED_FIELD,
     {0}};
 static const struct field count_fields[] = {
-    INTEGER("count", REQUIRED, "The number of messages that this request has selected."), CURSOR_FIELD, {0}};
+    INTEGER("count", REQUIRED, "The number of messages that this request has selected."), CURSOR_FIELD,
+    NAMED("MessageCount")};
 
 const struct api_operation scan_operations[] = {
     {"browseQueue", "GET", "/v1/queues/{queue}/messages", "Show messages without consuming them",

@@ -448,12 +448,12 @@ const struct api_operation search_leader_operations[] = {
     {0},
 };
 
-static const struct field found_fields[] = {
-    INTEGER("partition", REQUIRED, "The partition's number."), RECORD_FIELDS, {0}};
+static const struct field found_fields[] = {INTEGER("partition", REQUIRED, "The partition's number."),
+                                            RECORD_FIELDS, NAMED("FoundRecord")};
 static const struct field skipped_fields[] = {
     INTEGER("partition", REQUIRED, "The partition's number."),
     OBJECT("error", REQUIRED, problem_fields, "The reason."),
-    {0},
+    NAMED("SkippedPartition"),
 };
 static const struct field result_fields[] = {
     OBJECT("records", REQUIRED | LIST, found_fields,
@@ -462,7 +462,7 @@ static const struct field result_fields[] = {
     STRING("cursor", OPTIONAL, "Present if records remain. It has about 10 bytes per partition."),
     OBJECT("skipped", OPTIONAL | LIST, skipped_fields, "Up to 100 partitions that could not be read."),
     SEARCH_WARNING_FIELD,
-    {0},
+    NAMED("RecordPage"),
 };
 
 const struct api_operation search_operations[] = {

@@ -18,7 +18,7 @@
 static const struct field gap_fields[] = {
     INTEGER("from_ms", REQUIRED, "Its start, in milliseconds since 1970."),
     INTEGER("to_ms", REQUIRED, "The restore point that has ended it."),
-    {0},
+    NAMED("BackupGap"),
 };
 
 /* These two omit the member if the value is unknown or empty. */
@@ -60,7 +60,7 @@ static const struct field known_damage_fields[] = {
     STRING("message", REQUIRED, "What is wrong with it."),
     INTEGER("found_ms", REQUIRED | CLUSTER_TIME, "When it was found."),
     INTEGER("replaced_ms", OPTIONAL, "The restore points from this time on do not need it."),
-    {0},
+    NAMED("KnownDamage"),
 };
 
 static json_t *describe_damage(const Flotilla__Archive__Integrity *integrity,
@@ -84,7 +84,7 @@ static const struct field kept_fields[] = {
     INTEGER_IN("window_ms", REQUIRED, 1, INT64_MAX, "How long restore points are kept."),
     INTEGER_IN("offsets_retention_ms", REQUIRED, 1, INT64_MAX,
                "How long the offsets of unused groups are kept."),
-    {0},
+    NAMED("BackupRetention"),
 };
 
 static void set_history(const struct service *s, json_t *result)
@@ -138,7 +138,7 @@ static const struct field status_fields[] = {
     INTEGER("verified_ms", OPTIONAL | CLUSTER_TIME,
             "When the controller last finished reading the archive back."),
     REMOTE_COPY_FIELD,
-    {0},
+    NAMED("Backup"),
 };
 
 static void get_backup(struct api_call *call)
@@ -225,7 +225,7 @@ static const struct field restore_point_fields[] = {
     INTEGER("time_ms", REQUIRED, "Its time, in milliseconds since 1970."),
     INTEGER("cut", REQUIRED, "The number of its object under cuts/."),
     BOOLEAN("damaged", REQUIRED, "True if it may need a cut or data object that is missing or damaged."),
-    {0},
+    NAMED("RestorePoint"),
 };
 static const struct field list_result[] = {
     STRING("cluster", REQUIRED, "The id of the cluster that has written to the archive last."),
@@ -288,7 +288,7 @@ static const struct field node_parameter[] = {NODE_FIELD, {0}};
 static const struct field damage_fields[] = {
     STRING("object", REQUIRED, "Its name under the archive's URL."),
     STRING("message", REQUIRED, "What is wrong with it."),
-    {0},
+    NAMED("Damage"),
 };
 static const struct field verification_fields[] = {
     STRING("state", REQUIRED, "running, passed, damaged, failed or canceled."),
@@ -305,7 +305,7 @@ static const struct field verification_fields[] = {
     INTEGER("damaged_objects", REQUIRED, "The objects that are corrupt or missing, or have another key."),
     OBJECT("damage", REQUIRED | LIST, damage_fields, "The first 20 of them."),
     STRING("failure", OPTIONAL, "Why it could not be completed."),
-    {0},
+    NAMED("Verification"),
 };
 
 /* Returns true if the call has gone to the node that runs the verification, or has failed. */

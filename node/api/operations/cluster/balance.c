@@ -8,7 +8,7 @@ static const struct field load_fields[] = {
     INTEGER("replicas", REQUIRED, "The number of replicas."),
     INTEGER("leaders", REQUIRED, "The number of partitions whose preferred leader is the node."),
     INTEGER("bytes", REQUIRED, "The size of the replicas."),
-    {0},
+    NAMED("NodeLoad"),
 };
 
 static const struct field node_fields[] = {
@@ -19,7 +19,7 @@ static const struct field node_fields[] = {
     OBJECT("planned", OPTIONAL, load_fields, "In a plan, its load after all moves."),
     INTEGER("disk_bytes", OPTIONAL, "The size of its disk, if that is known."),
     INTEGER("disk_used_bytes", OPTIONAL, "The used part of its disk."),
-    {0},
+    NAMED("NodeBalance"),
 };
 
 static const struct field move_fields[] = {
@@ -34,13 +34,13 @@ static const struct field move_fields[] = {
     INTEGER("bytes_per_s", REQUIRED, "The current rate."),
     INTEGER("left_ms", OPTIONAL, "The remaining time, if there is an estimate."),
     STRING("problem", REQUIRED, "The reason why the move cannot finish; may be empty."),
-    {0},
+    NAMED("Move"),
 };
 
 static const struct field totals_fields[] = {
     INTEGER("count", REQUIRED, "The number of moves."),
     INTEGER("bytes", REQUIRED, "The bytes that remain to be copied."),
-    {0},
+    NAMED("MoveTotals"),
 };
 
 #define PROGRESS_FIELDS                                                                                      \
@@ -62,7 +62,7 @@ static const struct field balance_fields[] = {
     OBJECT("plan", OPTIONAL | LIST, move_fields, "The first 1,000 moves of the plan."),
     OBJECT("planned", OPTIONAL, totals_fields, "All moves of the plan."),
     INTEGER("planned_leader_changes", OPTIONAL, "The partitions that only get another preferred leader."),
-    {0},
+    NAMED("Balance"),
 };
 
 static json_t *integer_if(bool is_known, int64_t value)

@@ -31,7 +31,7 @@ static const struct field clone_fields[] = {
     STRING("obstacle", REQUIRED, "What delays or has stopped the job; may be empty."),
     MAP("omitted_topic_settings", REQUIRED, "The settings of the original that the new topic lacks."),
     MAP("omitted_queue_settings", REQUIRED, "The same for the new queue. A secret appears as three dots."),
-    {0},
+    NAMED("Clone"),
 };
 
 static json_t *describe_obstacle(const struct service *s, const Flotilla__CloneJob *job)

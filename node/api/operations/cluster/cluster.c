@@ -19,7 +19,7 @@ static const struct field listener_fields[] = {
     STRING("security", REQUIRED, "Its security setting."),
     STRING("host", REQUIRED, "Its advertised host."),
     INTEGER("port", REQUIRED, "Its advertised port."),
-    {0},
+    NAMED("Listener"),
 };
 
 static const struct field node_fields[] = {
@@ -43,7 +43,7 @@ static const struct field node_fields[] = {
     INTEGER("leaders", OPTIONAL, "The number of partitions that it leads."),
     INTEGER("preferred_leaders", OPTIONAL, "The number of partitions whose preferred leader it is."),
     OBJECT("listeners", REQUIRED | LIST, listener_fields, "Its listeners, once it has published them."),
-    {0},
+    NAMED("ClusterNode"),
 };
 
 static const struct field problem_fields[] = {
@@ -52,7 +52,7 @@ static const struct field problem_fields[] = {
     STRING("severity", REQUIRED, "warning or error."),
     STRING("message", REQUIRED, "A description."),
     STRING("advice", REQUIRED, "The next step."),
-    {0},
+    NAMED("HealthProblem"),
 };
 
 static const struct field cluster_fields[] = {
@@ -71,7 +71,7 @@ static const struct field cluster_fields[] = {
     INTEGER("under_replicated", OPTIONAL,
             "The partitions with a replica out of sync, if all leaders answered."),
     INTEGER("moving", OPTIONAL, "The number of partitions that are moving."),
-    {0},
+    NAMED("Cluster"),
 };
 
 /* ---- one node's report ---- */
@@ -206,7 +206,7 @@ static const struct field endpoints_fields[] = {
     STRING("urls", REQUIRED | LIST,
            "The URLs of the live nodes, on the listeners with the name of this one."),
     BOOLEAN("ready", REQUIRED, "False while this node is stopping or has no contact with a majority."),
-    {0},
+    NAMED("Endpoints"),
 };
 
 /* Reads only this node's memory, because clients take a late response as a sign that the node is frozen. */

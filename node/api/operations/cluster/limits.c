@@ -22,7 +22,7 @@ static const struct field limit_fields[] = {
     INTEGER("node", OPTIONAL, "The node that has that table, unless all are empty."),
     INTEGER("reached", REQUIRED, "The times that it took effect since the nodes started."),
     STRING("users_at_share", OPTIONAL | LIST, "The users who were at their share in the last minute."),
-    {0},
+    NAMED("Limit"),
 };
 static const struct field limits_result[] = {
     OBJECT("items", REQUIRED | LIST, limit_fields, "All limits, the fullest first."),

@@ -9,7 +9,7 @@ static const struct field transaction_fields[] = {
     STRING("transactional_id", OPTIONAL, "The transactional id, if it is known."),
     STRING("outcome", REQUIRED, "undecided, commit or abort."),
     BOOLEAN("chosen", REQUIRED, "True if the operator chose the outcome."),
-    {0},
+    NAMED("LostTransaction"),
 };
 static const struct field loss_fields[] = {
     INTEGER("id", REQUIRED, "The id of the loss."),
@@ -42,7 +42,7 @@ static const struct field loss_fields[] = {
     STRING("way_back", REQUIRED, "How the records could still be saved."),
     STRING("accepted_by", OPTIONAL, "The user who accepted the loss."),
     INTEGER("accepted_ms", OPTIONAL | CLUSTER_TIME, "When it was accepted."),
-    {0},
+    NAMED("Loss"),
 };
 
 static void respond_with_list(struct api_call *call, const json_t *transactions)

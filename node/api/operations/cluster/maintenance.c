@@ -141,7 +141,7 @@ static const struct field throttle_fields[] = {
     INTEGER("min_bytes_per_s", REQUIRED, "The rate that background I/O always gets."),
     INTEGER("max_bytes_per_s", REQUIRED, "The highest rate, at which urgent repairs run."),
     INTEGER("bytes_per_s", REQUIRED, "The rate that the node allows now."),
-    {0},
+    NAMED("Throttle"),
 };
 
 static void on_throttled(struct background_io_req *req, int status)
@@ -181,7 +181,7 @@ static const struct field departure_fields[] = {
     INTEGER("leaders", REQUIRED, "The number of partitions that it leads."),
     INTEGER("without_majority", REQUIRED, "The number of its partitions that have lost their majority."),
     STRING("obstacle", REQUIRED, "The reason why it cannot finish leaving now; may be empty."),
-    {0},
+    NAMED("Decommission"),
 };
 
 static void on_removal_done(struct admin_req *req, int status)

@@ -37,7 +37,7 @@ static const struct field node_fields[] = {
     INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
     INTEGER("memory_budget_bytes", OPTIONAL, "Its setting memory-bytes."),
     INTEGER("connections", OPTIONAL, "The number of its client connections, except those over HTTP."),
-    {0},
+    NAMED("Node"),
 };
 static const struct field nodes_result[] = {OBJECT("items", REQUIRED | LIST, node_fields, "All nodes."), {0}};
 
@@ -82,7 +82,7 @@ static const struct field sample_fields[] = {
     INTEGER("produce_p99_us", OPTIONAL, "The 99th percentile of that time."),
     INTEGER("lag_records", OPTIONAL, "The lag of all consumer groups."),
     INTEGER("queue_ready", OPTIONAL, "The ready messages of all durable queues, without dead letters."),
-    {0},
+    NAMED("ClusterSample"),
 };
 static const struct field history_result[] = {
     INTEGER("interval_ms", REQUIRED, "The time between samples."),
@@ -140,7 +140,7 @@ static const struct field alert_fields[] = {
     STRING("queue", OPTIONAL, "The affected queue. For dead letters, it is their source."),
     STRING("vhost", OPTIONAL, "That queue's virtual host."),
     STRING("group", OPTIONAL, "The affected consumer group."),
-    {0},
+    NAMED("Alert"),
 };
 static const struct field alerts_result[] = {
     OBJECT("items", REQUIRED | LIST, alert_fields, "The errors and then the warnings, each oldest first."),
@@ -180,7 +180,7 @@ static const struct field connection_fields[] = {
     INTEGER("connected_ms", REQUIRED, "When it was accepted, in milliseconds since 1970."),
     INTEGER("bytes_in", REQUIRED, "The bytes received from the client."),
     INTEGER("bytes_out", REQUIRED, "The bytes sent to the client."),
-    {0},
+    NAMED("Connection"),
 };
 static const struct field connections_result[] = {
     PAGE_RESULT(connection_fields),

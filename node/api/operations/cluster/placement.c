@@ -11,7 +11,7 @@
 #define PARTITION_FIELDS                                                                                     \
     STORAGE_FIELDS, INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number.")
 
-static const struct field one_partition_fields[] = {PARTITION_FIELDS, {0}};
+static const struct field one_partition_fields[] = {PARTITION_FIELDS, NAMED("PartitionChoice")};
 
 static const struct field move_fields[] = {
     PARTITION_FIELDS,
@@ -35,7 +35,7 @@ static const struct field placement_parameters[] = {
 
 static const struct field version_fields[] = {
     INTEGER("version", REQUIRED, "A version of the cluster metadata that includes the change."),
-    {0},
+    NAMED("PlacementChange"),
 };
 
 /* Returns the topic that STORAGE_FIELDS select. Otherwise fails the call and returns NULL. */

@@ -9,7 +9,7 @@ const struct field remote_copy_fields[] = {
     INTEGER("done_bytes", REQUIRED, "What the controller has copied or checked."),
     INTEGER("total_bytes", REQUIRED, "What it has to copy or check; 0 until it begins."),
     STRING("obstacle", OPTIONAL, "What the copy waits for, or the name of an object that is lost."),
-    {0},
+    NAMED("RemoteCopy"),
 };
 
 void remote_copy_describe(const struct api_call *call, json_t *result)

@@ -16,7 +16,7 @@ static const struct field preview_fields[] = {
     CONTESTED_FIELD,
     BOOLEAN("damaged", REQUIRED, "True if the later state records damage that the restore point may have."),
     STALE_STATE_FIELD,
-    {0},
+    NAMED("RestorePreview"),
 };
 
 static const struct field status_fields[] = {
@@ -56,7 +56,7 @@ static const struct field status_fields[] = {
            "The first 1,000 of them as topic/partition, once the phase is done."),
     STRING("promotion_failure", OPTIONAL, "The reason why the last promotion did not happen."),
     REMOTE_COPY_FIELD,
-    {0},
+    NAMED("Restore"),
 };
 
 static void set_text(json_t *object, const char *name, const char *text)

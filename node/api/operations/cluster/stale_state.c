@@ -5,14 +5,14 @@ static const struct field partition_fields[] = {
     STRING("name", REQUIRED, "Its topic or queue, and its index."),
     INTEGER("time_ms", OPTIONAL,
             "It has all that was acknowledged before this time. Absent if it may be empty."),
-    {0},
+    NAMED("StalePartition"),
 };
 
 const struct field stale_state_fields[] = {
     INTEGER("time_ms", REQUIRED, "The time of all other partitions, in milliseconds since 1970."),
     INTEGER("count", REQUIRED, "The number of older partitions."),
     OBJECT("partitions", REQUIRED | LIST, partition_fields, "The first 20 of them."),
-    {0},
+    NAMED("StaleState"),
 };
 
 void stale_state_describe(const Flotilla__Archive__Staleness *s, json_t *result)

@@ -119,7 +119,7 @@ static const char *const special_arguments[][2] = {
 /* A role must be denied every other operation, so a new one fails the test until it has been reviewed. */
 static const char viewer_operations[] =
     " getCluster listTopics getTopic listPartitions listVhosts listQueues getQueue checkQueueSecrets"
-    " previewRemovals"
+    " previewRemovals getEndpoints"
     " listConsumers listExchanges getExchange listBindings listPolicies getPolicy listOffsets listGroups"
     " getGroup listTransactions getTransaction listSubjects getSchema listSchemaVersions checkSchema"
     " findSchema getSchemaById exportDefinitions planDefinitions whoami checkStop getThrottle"

@@ -67,6 +67,7 @@ static const struct rule_row native_rows[] = {
     {CALL("removeGroupMember", "{'group': '$GROUP', 'instance': 'i'}"), {GROUP(READ)}, .result = ERR_UNKNOWN_MEMBER},
     {FRAME_CLUSTER_STATUS, "", {CLUSTER(MONITOR)}},
     {CALL("getCluster", "{}"), {CLUSTER(MONITOR)}},
+    {CALL("getEndpoints", "{}"), LOGIN_ONLY},
     {CALL("getDefaults", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
     {CALL("alterDefaults", "{'settings': {'log.retention.ms': null}}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("getPlacement", "{'topic': '$TOPIC'}"), {CLUSTER(MONITOR)}},
@@ -230,6 +231,7 @@ static const struct rule_row native_rows[] = {
     {CALL("cancelRedrive", "{'queue': '$TOPIC', 'id': '1'}"), {QUEUE(READ)}, .result = ERR_NOT_FOUND},
     {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.routing_key=$TOPIC routes.is_mandatory=1", {QUEUE(WRITE)}},
     {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.exchange=$TOPIC routes.is_mandatory=1", {EXCHANGE(WRITE)}},
+    {CALL("publishBatchToQueue", "{'queue': '$TOPIC', 'messages': [{}]}"), {QUEUE(WRITE)}},
     {FRAME_QUEUE_RECEIVE, "vhost=/ queue=$TOPIC prefetch=1", {QUEUE(READ)}},
     {FRAME_QUEUE_SETTLE, "", LOGIN_ONLY, .result = ERR_NOT_FOUND},
 };

@@ -32,6 +32,7 @@ static const char *const passive_requests[] = {
     "api: previewRemovals, listRoutes, adoptRoute",
     "api: deleteExchange, listBindings, unbind, listPolicies, getPolicy, putPolicy, deletePolicy",
     "api: publishToQueue, publishToExchange, purgeQueue, listOffsets, trimTopic, listGroups",
+    "api: publishBatchToQueue, getEndpoints",
     "api: settleMessage, settleMessages, releaseWorker",
     "api: getGroup, deleteGroup, resetGroup, shiftGroup, removeGroupMember, listTransactions",
     "api: getTransaction, abortTransaction, listOpenTransactions, forceAbortTransaction, listSubjects",
