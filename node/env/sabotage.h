@@ -28,6 +28,7 @@
     X(STALE_LEADER_READS, "a leader reports the end offset without confirming its leadership")               \
     X(UNCOMMITTED_SERVED, "records are served before they are committed")                                    \
     X(KEY_NOT_REPLICATED, "only the leader remembers an idempotency key")                                    \
+    X(KEY_SPREAD, "a repeated idempotency key may go to another partition of its queue")                     \
     X(SETTLEMENT_MISDIRECTED, "a receipt settles the message after its own")                                 \
     X(DETACHED_LEASE_REVOKED, "a new leader ends the leases that have no holder")                            \
     X(LATE_ACK_CONFIRMED, "a late acknowledgement succeeds although its message has left the queue")         \

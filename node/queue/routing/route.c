@@ -189,11 +189,12 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
     const struct topic_meta *stream =
         q->storage == QUEUE_STREAM ? metadata_topic_by_id(r->metadata, q->topic_id) : NULL;
     const int64_t window_ms = stream != NULL ? stream->config.dedup_window_ms : q->settings.dedup_window_ms;
+    const bool drops_duplicates = window_ms > 0 || r->needs_dedup ||
+                                  (r->has_idempotency_key && !env_sabotaged(r->env, SABOTAGE_KEY_SPREAD));
     struct route_target t = {.queue = q,
                              .rule = check_queue(r, q, stream, is_held),
                              .partition =
-                                 choose_partition(r, queue_partition_count(r->metadata, q),
-                                                  window_ms > 0 || r->needs_dedup || r->has_idempotency_key),
+                                 choose_partition(r, queue_partition_count(r->metadata, q), drops_duplicates),
                              .delay_ms = is_held ? exchange_delay_ms : queue_delay_ms(r, q),
                              .is_exchange_delay = is_held,
                              .checks_contract = applies(r, ROUTE_CONTRACT),

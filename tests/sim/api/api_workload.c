@@ -1,10 +1,11 @@
 /* Each writer has its own partition, and repeats record N with the same idempotency key until it succeeds.
  * Record N must therefore have rank N, in every response and every event. The last partition stays empty,
  * for long polls. */
+#include "tests/sim/api/api_workload.h"
 #include "node/api/gather.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/api/api_workload.h"
+#include "tests/sim/api/key_client.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/name_clients.h"
 #include <inttypes.h>
@@ -12,7 +13,7 @@
 
 #define TOPIC "api"
 
-enum { WRITERS = 3, FOLLOWER = WRITERS, POLLER, CREATOR, FIRST_LEASE_CALLER };
+enum { WRITERS = 3, FOLLOWER = WRITERS, POLLER, CREATOR, KEY_CALLER, FIRST_LEASE_CALLER };
 enum { FIRST_NAME_CALLER = FIRST_LEASE_CALLER + LEASE_CALLERS };
 enum { CALLERS = FIRST_NAME_CALLER + NAME_CALLERS, FINAL_POLLS = 3 };
 
@@ -26,6 +27,7 @@ struct api_workload {
     struct cluster_observer next_observer;
     struct caller callers[CALLERS];
     struct writer writers[WRITERS];
+    struct key_client *keys;
     struct lease_clients *leases;
     struct name_clients *names; /* May be NULL. */
     bool has_topic, has_ended;
@@ -166,6 +168,7 @@ struct api_workload *api_workload_create(struct sim_cluster *cluster, struct wor
     *w = (struct api_workload){cluster, workload, .next_observer = cluster->observer};
     for (unsigned i = 0; i < CALLERS; i++)
         w->callers[i] = (struct caller){cluster, .owner = w};
+    w->keys = key_client_create(&w->callers[KEY_CALLER], workload->history);
     w->leases = lease_clients_create(&w->callers[FIRST_LEASE_CALLER], workload->history);
     if (checks_names)
         w->names = name_clients_create(&w->callers[FIRST_NAME_CALLER], workload);
@@ -194,6 +197,8 @@ void api_workload_step(struct api_workload *w)
         caller_cancel_if_due(c);
     if (!w->has_topic)
         return;
+    if (!w->has_ended)
+        key_client_step(w->keys);
     lease_clients_step(w->leases, w->has_ended);
     if (w->names != NULL && !w->has_ended)
         name_clients_step(w->names);
@@ -245,5 +250,6 @@ void api_workload_roll_back(struct api_workload *w, uint64_t instant_ms)
             rank_count_kept(w->clients->history, TOPIC, i, writer->acknowledged);
         w->followed[i] = rank_count_kept(w->clients->history, TOPIC, i, w->followed[i]);
     }
+    key_client_roll_back(w->keys);
     lease_clients_roll_back(w->leases, instant_ms);
 }

@@ -5,6 +5,7 @@
 #include "proto/queue/profile.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/api/key_client.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/api/liveness.h"
 #include "tests/sim/progress/group_trial.h"
@@ -23,7 +24,8 @@ const char *sim_exchange_name(enum sim_exchange exchange)
 
 bool catalog_ignores(const char *queue)
 {
-    return strcmp(queue, LEASE_QUEUE) == 0 || strncmp(queue, LIVENESS_PREFIX, strlen(LIVENESS_PREFIX)) == 0 ||
+    return strcmp(queue, LEASE_QUEUE) == 0 || strcmp(queue, KEY_QUEUE) == 0 ||
+           strncmp(queue, LIVENESS_PREFIX, strlen(LIVENESS_PREFIX)) == 0 ||
            strncmp(queue, TRIAL_PREFIX, strlen(TRIAL_PREFIX)) == 0 ||
            strstr(queue, "@" GROUP_TRIAL_PREFIX) != NULL;
 }
