@@ -180,7 +180,7 @@ void appends_stop(struct queue_engine *e)
 int appends_admit_key(void *data, struct produce_req *req, const struct batch_header *header,
                       const struct slice *batch)
 {
-    return dedup_admit_key(engine_dedup(data, ID_OF_REQUEST), req, header, batch);
+    return dedup_admit_key(engine_dedup(data, ID_OF_REQUEST), engine_key_window_ms(data), req, header, batch);
 }
 
 /* The other rules apply when the router has removed the duplicates. The original of a duplicate could

@@ -395,11 +395,10 @@ static void hold_key(struct dedup *d, struct produce_req *req, const struct slic
     k->is_searched = start_search(d, &k->check, on_key_searched);
 }
 
-int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch_header *header,
-                    const struct slice *batch)
+int dedup_admit_key(struct dedup *d, int64_t window_ms, struct produce_req *req,
+                    const struct batch_header *header, const struct slice *batch)
 {
-    const struct facts c =
-        begin_batch(d, TOPIC_KEY_WINDOW_MS, header, req->key.end_offset, req->key.has_failed);
+    const struct facts c = begin_batch(d, window_ms, header, req->key.end_offset, req->key.has_failed);
     uint64_t key = htobe64((uint64_t)header->producer_id);
     struct recent_id id = id_of(&key, sizeof key), found = id;
     found.offset = req->key.offset;

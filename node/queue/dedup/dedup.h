@@ -53,8 +53,8 @@ void dedup_check_close(struct dedup_check *check); /* It may still be zeroed. */
 int dedup_admit(struct dedup *d, int64_t window_ms, const struct batch_header *header,
                 const struct dedup_check *check, struct screening *s);
 /* Implements `admit_key` of struct queue_log_listener. */
-int dedup_admit_key(struct dedup *d, struct produce_req *req, const struct batch_header *header,
-                    const struct slice *batch);
+int dedup_admit_key(struct dedup *d, int64_t window_ms, struct produce_req *req,
+                    const struct batch_header *header, const struct slice *batch);
 /* Returns the id entry that must precede the batch that was just admitted, or NULL if that has no ids. */
 const struct bytes *dedup_entry(const struct dedup *d);
 /* Reports that this batch has been proposed. */

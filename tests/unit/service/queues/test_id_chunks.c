@@ -435,7 +435,7 @@ static void test_idempotency_keys_exceed_the_memory_and_have_their_own_window(vo
     for (int64_t key = 0; key < 2 * IDS_IN_MEMORY; key++)
         assert_int_equal(produce_twice(f->leader, key), key);
     assert_int_equal(producer_table_count(replica(f->leader)->producers), 0);
-    router_fixture_run(f, TOPIC_KEY_WINDOW_MS - 60000);
+    router_fixture_run(f, QUEUE_KEY_WINDOW_MS - 60000);
     AWAIT(raft_group_secure_snapshot(replica(node)->group, raft_group_applied_index(replica(node)->group)));
     local_nodes_stop_node(cluster, node, false);
     start_and_elect(node);

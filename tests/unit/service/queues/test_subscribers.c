@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/queues/routing_budget.h"
 #include "node/env/limit_usage.h"
 #include "node/partition/internal.h"
+#include "node/queue/dedup/id_check.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/transactions/queue_transaction.h"
@@ -534,6 +535,21 @@ static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(v
     assert_delivered(1);
 }
 
+static void test_idempotency_key_expires_without_ending_a_duplicate_id(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(admin, "plain", "");
+    const struct publication keyed = {"", "plain", .record = message.record, .has_idempotency_key = true},
+                             demanding = {"", "plain", .record = message.record, .needs_dedup = true};
+    const uint64_t waits_ms[] = {0, QUEUE_KEY_WINDOW_MS - 10000, 30000}, published[] = {2, 2, 3};
+    for (size_t i = 0; i < 3; i++) {
+        run_loop_for(cluster->env, waits_ms[i]);
+        assert_int_equal(publish(keyed), 0);
+        assert_int_equal(publish(demanding), 0);
+        assert_int_equal(visitor_describe(admin, id).published, published[i]);
+    }
+}
+
 static void test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream(void **state)
 {
     (void)state;
@@ -570,6 +586,7 @@ int main(void)
         TEST(test_costly_patterns_are_counted_for_their_user_alone),
         TEST(test_costly_filter_policy_is_counted_for_its_user_alone),
         TEST(test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id),
+        TEST(test_idempotency_key_expires_without_ending_a_duplicate_id),
         TEST(test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
