@@ -341,7 +341,7 @@ def check_keys_and_batches(c, nodes):
     api("POST", "/queues/keys-missing/messages/batch", {"messages": [{}]}, 404)
     assert send(api, "keys-plain") == []
     assert send(api, "keys-plain", {"idempotency_key": "a", "headers": {"message-id": "b"}}, {"idempotency_key": "a", "headers": {"flotilla-dedup-id": ""}},
-                {"priority": 1, "headers": {"flotilla-priority": "2"}}) == [400] * 3
+                {"priority": 0, "headers": {"flotilla-priority": "2"}}, {"priority": 1}) == [400] * 4
 
     # A repetition reaches only the queue that lacks the message.
     api("PUT", "/exchanges/keys", {"type": "fanout"})

@@ -8,7 +8,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "tests/unit/service/test_async.c"
 REQUEST_LAYERS = ("session", "service", "monitor", "api")
 # Decision 174 gives the reasons.
-WITHOUT_HEADER = {"lease_settle", "relay_send", "host_health_query", "status_report_prepare", "scrape_host"}
+WITHOUT_HEADER = {"lease_settle", "lease_release_worker", "relay_send", "host_health_query", "status_report_prepare", "scrape_host"}
 STRUCT = re.compile(r"^struct (\w+) \{\n(.*?)^\};", re.M | re.S)
 FUNCTION = re.compile(r"(^/\*(?:(?!\*/).)*\*/\n)?^\w[\w *]*?(\w+)\(([^;{]*)\);", re.M | re.S)
 

@@ -276,7 +276,7 @@ static const struct field delivery_fields[] = {
     INTEGER("failures", REQUIRED, "The number of failed deliveries."),
     INTEGER("lease_ms", REQUIRED, "The length of the lease, which has begun before this response."),
     INTEGER("attempts_left", OPTIONAL, "The attempts that follow if this one fails. Absent without a limit."),
-    {0},
+    NAMED("Delivery"),
 };
 
 static const struct field settle_body[] = {
@@ -284,7 +284,7 @@ static const struct field settle_body[] = {
     STRING("outcome", OPTIONAL, "done (the default), retry, release (without a failure), dead, or extend."),
     INTEGER_IN("delay_ms", OPTIONAL, 0, LEASE_MAX_MS, "The back-off of retry, or the new lease of extend."),
     STRING("error", OPTIONAL, "The reason for retry or dead. The dead letter keeps its first 1,024 bytes."),
-    {0},
+    NAMED("Settlement"),
 };
 
 #define RESULT_TEXT "settled, or already_settled if the lease had ended before its first deadline."
@@ -292,7 +292,7 @@ static const struct field settled_fields[] = {STRING("result", REQUIRED, RESULT_
 static const struct field settlement_result_fields[] = {
     STRING("result", OPTIONAL, RESULT_TEXT),
     OBJECT("problem", OPTIONAL, problem_fields, "Replaces the result if this settlement has failed."),
-    {0},
+    NAMED("SettlementResult"),
 };
 static const struct field settlements_body[] = {
     OBJECT("settlements", REQUIRED | LIST, settle_body, "Each succeeds or fails by itself."), {0}};

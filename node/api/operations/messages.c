@@ -99,6 +99,8 @@ static const char *decode_message(struct api_call *call, json_t *message, json_t
                  *priority = json_object_get(message, "priority");
     publication->delay_ms = json_integer_value(delay);
     publication->has_delay = delay != NULL;
+    publication->needs_priorities =
+        json_integer_value(priority) > 0 && api_string(call, "queue", NULL) != NULL;
     publication->has_idempotency_key = idempotency_key != NULL;
     if (idempotency_key != NULL && !imply_header(message, HEADER_MESSAGE_ID, json_incref(idempotency_key)))
         return "the idempotency key is the message's id, so it must equal the header " HEADER_MESSAGE_ID;

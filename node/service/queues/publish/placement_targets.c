@@ -63,6 +63,10 @@ int attempt_add_target(struct placement_attempt *a, const struct route_target *r
         if (error != NULL)
             return attempt_reject(a, ERR_LIMIT_REACHED, "queue '%s' cannot get an inbox: %s", q->name, error);
     }
+    if (a->publication->needs_priorities && q->settings.priorities <= 1)
+        return attempt_reject(
+            a, ERR_INVALID_ARGUMENT,
+            "queue '%s' has no priorities; create it with the setting priorities, or omit priority", q->name);
     bool is_attached = q->storage == QUEUE_ATTACHED;
     struct append_target target = {.log_id = routed->log_id,
                                    .queue_id = q->id,

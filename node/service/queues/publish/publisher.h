@@ -59,6 +59,7 @@ struct publication {
     /* The message's id is an idempotency key. A queue without dedup-window then drops a repetition too, for
      * QUEUE_KEY_WINDOW_MS. It has no effect with `topic`. */
     bool has_idempotency_key;
+    bool needs_priorities;   /* A queue with one level rejects the message. Only for the default exchange. */
     size_t own_header_count; /* The node, and not its client, has written this many of the last headers. */
     /* If true, HEADER_USER is a property of the protocol, so a wrong one fails instead of being removed. */
     bool has_user_property;
