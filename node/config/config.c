@@ -164,14 +164,23 @@ static int parse_flags(struct settings_state *state, struct arguments *a, bool c
 
 static bool is_client_variable(const char *name)
 {
-    static const char *const known[] = {"FLOTILLA_BOOTSTRAP",       "FLOTILLA_HTTP",
-                                        "FLOTILLA_LOCAL_DIR",       "FLOTILLA_CONFIG",
-                                        "FLOTILLA_CONTEXT",         "FLOTILLA_CA_FILE",
-                                        "FLOTILLA_CERT_FILE",       "FLOTILLA_KEY_FILE",
-                                        "FLOTILLA_MECHANISM",       "FLOTILLA_USER",
-                                        "FLOTILLA_PASSWORD_FILE",   "FLOTILLA_TOKEN_FILE",
-                                        "FLOTILLA_SERVER_NAME",     "FLOTILLA_LOCAL_PORTS",
-                                        "FLOTILLA_SOURCE_PASSWORD", "FLOTILLA_REGISTRY_PASSWORD"};
+    static const char *const known[] = {"FLOTILLA_BOOTSTRAP",
+                                        "FLOTILLA_HTTP",
+                                        "FLOTILLA_HTTP_NODES",
+                                        "FLOTILLA_LOCAL_DIR",
+                                        "FLOTILLA_CONFIG",
+                                        "FLOTILLA_CONTEXT",
+                                        "FLOTILLA_CA_FILE",
+                                        "FLOTILLA_CERT_FILE",
+                                        "FLOTILLA_KEY_FILE",
+                                        "FLOTILLA_MECHANISM",
+                                        "FLOTILLA_USER",
+                                        "FLOTILLA_PASSWORD_FILE",
+                                        "FLOTILLA_TOKEN_FILE",
+                                        "FLOTILLA_SERVER_NAME",
+                                        "FLOTILLA_LOCAL_PORTS",
+                                        "FLOTILLA_SOURCE_PASSWORD",
+                                        "FLOTILLA_REGISTRY_PASSWORD"};
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
         if (strcmp(name, known[i]) == 0)
             return true;

@@ -56,6 +56,13 @@ static const char *time_text(char out[DISPLAY_TEXT_SIZE], int64_t ms)
     return out;
 }
 
+/* An error may continue with a stack trace, which --json shows. */
+static const char *first_line(char out[TEXT_SIZE], const char *text)
+{
+    snprintf(out, TEXT_SIZE, "%.*s", (int)strcspn(text, "\r\n"), text);
+    return out;
+}
+
 /* Appends a member of the event with its prefix, if it is present. */
 static void append_member(char text[TEXT_SIZE], const char *prefix, const char *value)
 {
@@ -65,7 +72,7 @@ static void append_member(char text[TEXT_SIZE], const char *prefix, const char *
 
 static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms)
 {
-    char text[TEXT_SIZE] = "", age[DISPLAY_TEXT_SIZE];
+    char text[TEXT_SIZE] = "", error[TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
     const char *type = cli_member_text(e, "type"), *reason = cli_member_text(e, "reason");
     const char *user = cli_member_text(e, "user"), *consumer = cli_member_text(e, "consumer");
     const int64_t time_ms = cli_member_integer(e, "time_ms");
@@ -83,7 +90,7 @@ static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms
                                         : " to ",
                   strcmp(user, "ANONYMOUS") != 0 ? user : "");
     append_member(text, " at ", cli_member_text(e, "address"));
-    append_member(text, ": ", cli_member_text(e, "error"));
+    append_member(text, ": ", first_line(error, cli_member_text(e, "error")));
     if (cli_member(e, "until_ms") != NULL)
         append_member(text, " for ", time_text(age, cli_member_integer(e, "until_ms") - time_ms));
 
@@ -114,7 +121,7 @@ static void add_queue(struct cli_table *table, const json_t *queue, int64_t firs
 /* Only the latest death of a dead letter is an outcome. The other deaths are those of earlier copies. */
 static void add_history(struct cli_table *table, const json_t *m)
 {
-    char deliveries[TEXT_SIZE], times[TEXT_SIZE];
+    char deliveries[TEXT_SIZE], times[TEXT_SIZE], error[TEXT_SIZE];
     bool is_dead = strcmp(cli_member_text(m, "event"), "dead_lettered") == 0;
     const json_t *death;
     size_t i;
@@ -128,7 +135,7 @@ static void add_history(struct cli_table *table, const json_t *m)
             deliveries_text(deliveries, i == 0 ? cli_member_integer(m, "dead_deliveries") : 0));
     }
     if (cli_member(m, "dead_error") != NULL)
-        cli_table_cell(detail_row(table), "  error: %s", cli_member_text(m, "dead_error"));
+        cli_table_cell(detail_row(table), "  error: %s", first_line(error, cli_member_text(m, "dead_error")));
 }
 
 static void add_preview(struct cli_table *table, const json_t *m)

@@ -456,6 +456,15 @@ static void drop_retired(struct local_cluster *c)
     c->count = kept;
 }
 
+static void print_urls(const char *variable, const struct local_cluster *c, unsigned count)
+{
+    printf("export %s=", variable);
+    for (unsigned i = 0; i < count; i++)
+        printf("%s%s://%s:%u", i > 0 ? "," : "", c->secure ? "https" : "http", c->nodes[i].host,
+               local_port(&c->nodes[i], PROTOCOL_HTTP));
+    putchar('\n');
+}
+
 static int environment(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
@@ -468,8 +477,8 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     drop_retired(&t.cluster);
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
     printf("export FLOTILLA_BOOTSTRAP=%s\n", bootstrap);
-    printf("export FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http", t.cluster.nodes[0].host,
-           local_port(&t.cluster.nodes[0], PROTOCOL_HTTP));
+    print_urls("FLOTILLA_HTTP", &t.cluster, 1); /* Commands such as curl take only one. */
+    print_urls("FLOTILLA_HTTP_NODES", &t.cluster, t.cluster.count);
     printf("export " DIRECTORY_VARIABLE "=");
     cli_print_shell_word(t.cluster.directory);
     putchar('\n');

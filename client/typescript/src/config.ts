@@ -42,7 +42,10 @@ const invalid = (message: string) => new FlotillaError("invalid_configuration", 
 
 /** Returns the configured URLs, each without a final slash. */
 export function configuredUrls({ urls, env = process.env }: ClientOptions): string[] {
-  const given = urls ?? (env.FLOTILLA_HTTP || DEV_URL);
+  const first = env.FLOTILLA_HTTP || DEV_URL;
+  const nodes = env.FLOTILLA_HTTP_NODES?.split(",");
+  // The list is stale if FLOTILLA_HTTP has been pointed at another cluster.
+  const given = urls ?? (nodes?.includes(first) ? nodes : first);
   const list = (typeof given === "string" ? given.split(",") : given)
     .map((url) => url.trim())
     .filter(Boolean);

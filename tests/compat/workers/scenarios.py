@@ -106,6 +106,8 @@ def errors_name_their_cause(case):
     same(worker.exit_status(), 1)
     address = "127.0.0.1:%d" % free_port()
     has(case.caller({"FLOTILLA_HTTP": "http://" + address}, deadline=1).error("send", "q", text=""), address)
+    nodes = f"http://{address},{case.cluster.environment['FLOTILLA_HTTP_NODES']}"
+    has(case.caller({"FLOTILLA_HTTP": "http://" + address, "FLOTILLA_HTTP_NODES": nodes}).error("send", "missing", text=""), "does not exist")
 
 
 @scenario()

@@ -96,7 +96,8 @@ class Case(contextlib.ExitStack):
         self.directory = self.enter_context(tempfile.TemporaryDirectory())
 
     def start(self, *arguments, environment=None):
-        variables = {**self.cluster.environment, "FLOTILLA_HTTP": self.driver_url, "DRIVER_FORM": self.language, **(environment or {})}
+        variables = {**self.cluster.environment, "FLOTILLA_HTTP": self.driver_url, "FLOTILLA_HTTP_NODES": None,
+                     "DRIVER_FORM": self.language, **(environment or {})}
         driver = Driver([*self.command, *arguments], {name: value for name, value in variables.items() if value is not None})
         self.callback(driver.kill)
         return driver

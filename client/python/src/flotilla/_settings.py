@@ -33,9 +33,15 @@ class Options(TypedDict, total=False):
 LOGIN_OPTIONS = ("user", "password_file", "token_file", "cert_file", "key_file")
 
 
+def _urls_from_environment() -> str:
+    """FLOTILLA_HTTP_NODES is stale if FLOTILLA_HTTP has been pointed at another cluster."""
+    first, nodes = os.environ.get("FLOTILLA_HTTP") or DEFAULT_URL, os.environ.get("FLOTILLA_HTTP_NODES", "")
+    return nodes if first in nodes.split(",") else first
+
+
 class Settings:
     def __init__(self, urls: str | Sequence[str] | None, options: Options) -> None:
-        urls = urls or os.environ.get("FLOTILLA_HTTP") or DEFAULT_URL
+        urls = urls or _urls_from_environment()
         self.urls = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls)]
         for url in self.urls:
             if not url.startswith(("http://", "https://")):
