@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { COLUMNS = 5, TEXT_SIZE = 640, VALUE_MAX = 4096 };
+enum { COLUMNS = 5, TEXT_SIZE = 640, ERROR_SIZE = 400, VALUE_MAX = 4096 };
 
 static const char *readable(const char *word)
 {
@@ -57,9 +57,9 @@ static const char *time_text(char out[DISPLAY_TEXT_SIZE], int64_t ms)
 }
 
 /* An error may continue with a stack trace, which --json shows. */
-static const char *first_line(char out[TEXT_SIZE], const char *text)
+static const char *first_line(char out[ERROR_SIZE], const char *text)
 {
-    snprintf(out, TEXT_SIZE, "%.*s", (int)strcspn(text, "\r\n"), text);
+    snprintf(out, ERROR_SIZE, "%.*s", (int)strcspn(text, "\r\n"), text);
     return out;
 }
 
@@ -72,7 +72,7 @@ static void append_member(char text[TEXT_SIZE], const char *prefix, const char *
 
 static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms)
 {
-    char text[TEXT_SIZE] = "", error[TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
+    char text[TEXT_SIZE] = "", error[ERROR_SIZE], age[DISPLAY_TEXT_SIZE];
     const char *type = cli_member_text(e, "type"), *reason = cli_member_text(e, "reason");
     const char *user = cli_member_text(e, "user"), *consumer = cli_member_text(e, "consumer");
     const int64_t time_ms = cli_member_integer(e, "time_ms");
@@ -121,7 +121,7 @@ static void add_queue(struct cli_table *table, const json_t *queue, int64_t firs
 /* Only the latest death of a dead letter is an outcome. The other deaths are those of earlier copies. */
 static void add_history(struct cli_table *table, const json_t *m)
 {
-    char deliveries[TEXT_SIZE], times[TEXT_SIZE], error[TEXT_SIZE];
+    char deliveries[TEXT_SIZE], times[TEXT_SIZE], error[ERROR_SIZE];
     bool is_dead = strcmp(cli_member_text(m, "event"), "dead_lettered") == 0;
     const json_t *death;
     size_t i;
