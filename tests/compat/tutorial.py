@@ -150,7 +150,7 @@ def main():
         return 77
     script = os.path.abspath(__file__)
     os.environ["PATH"] = options.build + ":" + os.environ["PATH"]
-    os.environ["FLOTILLA_SOURCE"] = str(TUTORIALS.parents[1])
+    os.environ["CHECKOUT"] = str(TUTORIALS.parents[1])
     os.environ.pop("FLOTILLA_BOOTSTRAP", None)
     os.environ.pop("FLOTILLA_HTTP", None)
     with tempfile.TemporaryDirectory(prefix="flotilla-tutorial-") as directory:

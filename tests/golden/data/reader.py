@@ -60,11 +60,16 @@ def drop_cached_records(probe, result, expected):
     return result
 
 
+def drop_settlement_result(probe, result, expected):
+    """In 1.0.0-rc.1, a successful settlement had no result."""
+    return None if expected.get("result") == "null" and result == {"result": "settled"} else result
+
+
 def content_problems(c, case):
     """Ignores values that the record lacks, because later versions add fields."""
     for probe, expected in case.content:
         result = ask(c, probe)
-        for adapt in drop_later_rows, undo_passed_skips, undo_passed_time, drop_cached_records:
+        for adapt in drop_later_rows, undo_passed_skips, undo_passed_time, drop_cached_records, drop_settlement_result:
             result = adapt(probe, result, expected)
         actual = content_of(result)
         lines = [f"  - {path} = {value}\n  + {path} = {actual.get(path, '(missing)')}"

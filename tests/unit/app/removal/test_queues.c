@@ -1,5 +1,7 @@
 /* Tests the effect of removals on queues, and the retention policies by which queues remove records. */
 #include "node/app/node_events.h"
+#include "node/cluster/metadata/queues/metadata_queues.h"
+#include "node/service/queues/consume/leases.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/removal/fixture.h"
 
@@ -115,6 +117,26 @@ static void test_new_leader_counts_the_removals_that_its_predecessor_has_missed(
     close_cluster();
 }
 
+static void on_acknowledged(void *data, int status)
+{
+    *(int *)data = status;
+}
+
+/* JetStream acknowledges a message even after its last attempt has failed, which the HTTP API does not. */
+static void acknowledge_as_jetstream(const char *queue, int64_t offset)
+{
+    struct node *node = cluster.nodes[leader()];
+    const struct queue_meta *q = metadata_queue(cluster_metadata(node->cluster), VHOST_DEFAULT, queue);
+    const struct lease_settlement ack = {{q->id, {.offset = offset, .delivery = 1}}, .outcome = OUTCOME_DONE};
+    struct session session;
+    int status = PENDING;
+
+    session_init_internal(&session, &node->service.sessions);
+    assert_int_equal(lease_settle(&session, &ack, on_acknowledged, &status), 0);
+    WAIT_UNTIL(status != PENDING);
+    assert_int_equal(status, 0);
+}
+
 static void test_work_queue_removes_acknowledged_and_rejected_messages(void **state)
 {
     (void)state;
@@ -127,7 +149,7 @@ static void test_work_queue_removes_acknowledged_and_rejected_messages(void **st
     consume("even", 6, "retry");
     assert_kept(".x.xxxxxxx");
     fail_over();
-    settle("even", 6, "done");
+    acknowledge_as_jetstream("even", 6);
     assert_kept(".x.xxx.xxx");
     CALL("deleteQueue", "{'queue': 'even'}");
     run(1000);
