@@ -1,3 +1,4 @@
+import { checkOptions } from "./arguments.js";
 import type { ClientOptions } from "./config.js";
 import { FlotillaError } from "./errors.js";
 import type { Message } from "./message.js";
@@ -44,6 +45,21 @@ export class Client implements Sender {
   #draining: AbortController | undefined;
 
   constructor(options: ClientOptions = {}) {
+    checkOptions(options, {
+      urls: "String or Array",
+      vhost: "String",
+      user: "String",
+      password: "String",
+      passwordFile: "String",
+      token: "String or Function or AsyncFunction",
+      tokenFile: "String",
+      caFile: "String",
+      certFile: "String",
+      keyFile: "String",
+      deadlineMs: "Number",
+      logger: "any",
+      env: "any",
+    });
     const transport = new Transport(options);
     this.#services = { transport, sender: new HttpSender(transport), logger: options.logger ?? console };
   }
@@ -91,7 +107,9 @@ export class Client implements Sender {
     return this.close();
   }
 
-  async #run({ graceMs = GRACE_MS, signal }: RunOptions): Promise<void> {
+  async #run(options: RunOptions): Promise<void> {
+    checkOptions(options, { graceMs: "Number", signal: "any" });
+    const { graceMs = GRACE_MS, signal } = options;
     if (this.#workers.length === 0) throw new Error("there is nothing to run; call worker() first");
     if (this.#draining) throw new Error("the workers are running already");
     const draining = (this.#draining = sharedController());

@@ -1,3 +1,4 @@
+import { kindOf } from "./arguments.js";
 import { Message, sendable, type StoredRecord } from "./message.js";
 import type { PublishOptions, RequestOptions, Sender, SendOptions } from "./sender.js";
 
@@ -11,6 +12,9 @@ export type Delivery = StoredRecord & {
 };
 
 const INHERITED_HEADERS = ["correlation-id", "traceparent", "tracestate", "b3"];
+/** These identify, route or schedule one message. A handler may well choose the lifetime that its job has. */
+const OWN_HEADER = /^(message-id$|reply-to$|flotilla-(?!ttl$))/;
+const BODY_HEADERS = ["content-type", "content-encoding"];
 
 /** One attempt to process a message. What it sends inherits its correlation id and its trace. */
 export class Job extends Message implements Sender {
@@ -33,7 +37,9 @@ export class Job extends Message implements Sender {
     super(delivery);
     this.queue = queue;
     const position = `${delivery.partition}:${delivery.offset}:${delivery.timestamp_ms}`;
-    this.id = sendable(this.headers["message-id"] || `${queue}:${position}`);
+    const id = sendable(this.headers["message-id"] ?? "");
+    // Different ids that are not text can decode to the same replacement characters.
+    this.id = id && !id.includes("\uFFFD") ? id : `${queue}:${position}`;
     this.attempt = delivery.failures + 1;
     this.attemptsLeft = delivery.attempts_left;
     this.signal = signal;
@@ -41,23 +47,32 @@ export class Job extends Message implements Sender {
   }
 
   send(queue: string, body: unknown, options?: SendOptions): Promise<void> {
-    return this.#sender.send(queue, body, this.#inherit(options));
+    return this.#sender.send(queue, body, this.#inherit(body, options));
   }
 
   publish(topic: string, body: unknown, options?: PublishOptions): Promise<void> {
-    return this.#sender.publish(topic, body, this.#inherit(options));
+    return this.#sender.publish(topic, body, this.#inherit(body, options));
   }
 
   request(queue: string, body: unknown, options?: RequestOptions): Promise<Message> {
-    return this.#sender.request(queue, body, this.#inherit(options));
+    return this.#sender.request(queue, body, this.#inherit(body, options));
   }
 
-  #inherit(options: PublishOptions | undefined): PublishOptions {
-    const headers: Record<string, string> = { "correlation-id": this.id };
+  /** Adds the inherited headers, and omits the copied ones that are true only of the job's message. */
+  #inherit(body: unknown, options: PublishOptions = {}): PublishOptions {
+    const { headers: given = {} } = options;
+    if (kindOf(options) !== "Object" || kindOf(given) !== "Object") return options; // The sender rejects it.
+    const headers: Record<string, string | undefined> = { "correlation-id": this.id, ...given };
     for (const name of INHERITED_HEADERS) {
       const value = this.headers[name];
-      if (value) headers[name] = sendable(value);
+      if (value && given[name] === undefined) headers[name] = sendable(value);
     }
-    return { ...options, headers: { ...headers, ...options?.headers } };
+    const copied = Object.keys(this.headers).filter((name) => given[name] === this.headers[name]);
+    if (copied.some((name) => OWN_HEADER.test(name))) {
+      const isSameBody = body === this.body || body === this.text;
+      const others = ["flotilla-ttl", ...(isSameBody ? [] : BODY_HEADERS)];
+      for (const name of copied) if (OWN_HEADER.test(name) || others.includes(name)) delete headers[name];
+    }
+    return { ...options, headers };
   }
 }

@@ -1,8 +1,9 @@
 import { createHash, randomUUID } from "node:crypto";
+import { checkOptions } from "./arguments.js";
 import { Batcher } from "./batcher.js";
 import { FlotillaError } from "./errors.js";
 import type { Call } from "./http.js";
-import { encode, Message, type NewRecord, type StoredRecord } from "./message.js";
+import { encode, Message, type NewRecord, type StoredRecord, utf8 } from "./message.js";
 import { positive, Semaphore, withTimeout } from "./time.js";
 import { POLL_MS, type Transport } from "./transport.js";
 
@@ -11,7 +12,8 @@ export interface PublishOptions {
   id?: string | undefined;
   /** Selects the partition, and orders the messages of a queue with `order=key`. */
   key?: string | Uint8Array | undefined;
-  headers?: Readonly<Record<string, string>> | undefined;
+  /** A header whose value is `undefined` is not sent. */
+  headers?: Readonly<Record<string, string | undefined>> | undefined;
   /** Ends the wait. The message may be stored nevertheless. */
   signal?: AbortSignal | undefined;
 }
@@ -47,6 +49,7 @@ const RESULT_TTL_MS = 3_600_000;
 const ID_BYTES_MAX = 255;
 /** Limits the requests that cannot be batched, each of which takes a connection. */
 const WRITES_MAX = 32;
+const OPTIONS = { id: "String", key: "String or Uint8Array", headers: "Object", signal: "any" };
 
 type BatchedMessage = NewRecord & { idempotency_key: string; delay_ms?: number; priority?: number };
 
@@ -60,6 +63,7 @@ export class HttpSender implements Sender {
   }
 
   async send(queue: string, body: unknown, options: SendOptions = {}): Promise<void> {
+    checkOptions(options, { ...OPTIONS, delayMs: "Number", priority: "Number" });
     const { id, record } = prepare(body, options);
     const { delayMs, priority, signal } = options;
     if (delayMs !== undefined && !Number.isFinite(delayMs)) throw new RangeError(`delayMs is ${delayMs}`);
@@ -68,6 +72,7 @@ export class HttpSender implements Sender {
   }
 
   async publish(topic: string, body: unknown, options: PublishOptions = {}): Promise<void> {
+    checkOptions(options, OPTIONS);
     const { id, record } = prepare(body, options);
     record.headers["message-id"] = id; // A topic does not store the idempotency key.
     const path = `/v1/topics/${encodeURIComponent(topic)}/records`;
@@ -76,6 +81,7 @@ export class HttpSender implements Sender {
   }
 
   async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Message> {
+    checkOptions(options, { ...OPTIONS, timeoutMs: "Number" });
     const { id, record } = prepare(body, options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? REQUEST_TIMEOUT_MS);
     if (timeoutMs === Infinity) throw new RangeError("timeoutMs must be finite, because a reply expires");
@@ -114,13 +120,17 @@ export class HttpSender implements Sender {
 
 /** The id is chosen once, so that a node recognizes each retry. */
 function prepare(body: unknown, options: PublishOptions): { id: string; record: NewRecord } {
-  const { "message-id": headerId, ...headers } = options.headers ?? {};
-  const id = options.id ?? headerId ?? randomUUID();
+  const { id = randomUUID(), headers = {} } = options;
+  for (const name of ["message-id", "flotilla-dedup-id"]) {
+    if (headers[name] === undefined) continue;
+    const advice = "set the option id instead, or forward a job's headers with the job's own methods";
+    throw new RangeError(`the header ${name} could make different messages count as one; ${advice}`);
+  }
   if (id === "") throw new RangeError("the id of a message must not be empty");
   // An id can come from any producer's message, but must fit into an HTTP header.
   const fits = Buffer.byteLength(id) <= ID_BYTES_MAX && id === id.trim() && !/(?! )[\p{C}\p{Z}]/u.test(id);
   return {
-    id: fits ? id : createHash("sha256").update(id).digest("hex"),
-    record: encode(body, options.key, headers),
+    id: fits ? id : createHash("sha256").update(utf8("id", id)).digest("hex"),
+    record: encode(body, options.key, { ...headers }),
   };
 }

@@ -123,7 +123,8 @@ export class Transport {
     const failures: FlotillaError[] = [];
     const reason = () => {
       const cause = failures.at(-1);
-      const message = `cannot ${action} within ${timeoutMs} ms: ${cause?.message ?? "no node has responded"}`;
+      const why = cause?.message ?? `no response from ${this.#current.url}`;
+      const message = `cannot ${action} within ${timeoutMs} ms: ${why}`;
       return new FlotillaError("deadline_exceeded", message, { cause });
     };
     return withTimeout({ timeoutMs, reason, parent }, async (signal) => {

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setImmediate } from "node:timers/promises";
+import { checkOptions, kindOf } from "./arguments.js";
 import { Batcher } from "./batcher.js";
 import type { Logger } from "./config.js";
 import { describe, FlotillaError, messageOf, Reject, Retry } from "./errors.js";
@@ -65,8 +66,10 @@ export class Worker {
     private readonly services: Services,
     private readonly queue: string,
     private readonly handler: Handler,
-    { concurrency = 1, timeoutMs = TIMEOUT_MS, leaseMs }: WorkerOptions,
+    options: WorkerOptions,
   ) {
+    checkOptions(options, { concurrency: "Number", timeoutMs: "Number", leaseMs: "Number" });
+    const { concurrency = 1, timeoutMs = TIMEOUT_MS, leaseMs } = options;
     this.#concurrency = positive("concurrency", Math.floor(concurrency));
     this.#timeoutMs = positive("timeoutMs", timeoutMs);
     this.#leaseMs = leaseMs === undefined ? undefined : Math.ceil(positive("leaseMs", leaseMs));
@@ -183,7 +186,11 @@ export class Worker {
       onAbort(signal, (reason) => cancellation.abort(reason));
       this.activeHandlers++;
       try {
-        return await this.handler(job);
+        const value = await this.handler(job);
+        // Acknowledging the job would lose it silently.
+        if (kindOf(value).endsWith("Generator"))
+          throw new TypeError("the handler returned a generator that never ran; use an ordinary function");
+        return value;
       } finally {
         this.activeHandlers--;
       }

@@ -31,6 +31,8 @@ def call(sender, command):
     options = pick(command, "key", "id", "headers", "delay", "priority", "timeout")
     if options.get("id") is True:
         options["id"] = sender.id
+    if command.get("forward"):
+        options["headers"] = {**sender.headers, **options.get("headers", {})}
     return getattr(sender, command["op"])(command["to"], body_of(command), **options)
 
 

@@ -16,6 +16,7 @@ interface Command extends Body {
   to: string;
   key?: string;
   id?: string | true;
+  forward?: boolean;
   headers?: Record<string, string>;
   delay?: number;
   priority?: number;
@@ -39,12 +40,12 @@ const print = (line: object) => console.log(JSON.stringify(line));
 const ms = (seconds: number | undefined) => (seconds == null ? undefined : seconds * 1000);
 const bodyOf = ({ json, text, hex }: Body) => (hex === undefined ? (text ?? json) : Buffer.from(hex, "hex"));
 
-async function perform(sender: Sender, command: Command, jobId?: string) {
+async function perform(sender: Sender, command: Command, job?: Job) {
   const { op, to, key, id, headers, delay, priority, timeout } = command;
   const options = {
     key,
-    id: id === true ? jobId : id,
-    headers,
+    id: id === true ? job?.id : id,
+    headers: command.forward ? { ...job?.headers, ...headers } : headers,
     priority,
     delayMs: ms(delay),
     timeoutMs: ms(timeout),
@@ -93,7 +94,7 @@ async function handle(job: Job): Promise<unknown> {
       case "retry":
         throw new Retry({ afterMs: step.after * 1000 });
       case "call":
-        await perform(job, step, id);
+        await perform(job, step, job);
         break;
       case "return":
         print({ event: "finished", id });

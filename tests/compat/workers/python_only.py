@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 import time
+import uuid
 
 import pytest
 
@@ -61,6 +62,63 @@ def test_client_works_after_a_fork(flotilla_dev):
     child.join(60)
     shared.send("mail", "parent")
     assert [message.text for message in flotilla_dev.wait_for_messages("mail", 3)] == ["parent", "child", "parent"]
+
+
+def test_children_of_a_handler_can_send_and_be_terminated(flotilla_dev):
+    program = """
+import flotilla, multiprocessing, time
+app, fork = flotilla.Client(), multiprocessing.get_context("fork")
+
+@app.worker("once")
+def work(job):
+    children = [fork.Process(target=job.send, args=("mail", "child")), fork.Process(target=time.sleep, args=(600,))]
+    for child in children:
+        child.start()
+    children[1].terminate()
+    for child in children:
+        child.join(20)
+        child.kill()
+    return [child.exitcode for child in children]
+
+app.run()
+"""
+    with subprocess.Popen([sys.executable, "-c", program]) as process:
+        try:
+            assert shared.request("once", "", timeout=90).json() == [0, -15]
+        finally:
+            process.terminate()
+    assert (process.returncode, flotilla_dev.wait_for_messages("mail")[0].text) == (0, "child")
+
+
+@pytest.mark.parametrize("queue, errors, text", [("mail", [ValueError(), flotilla.Retry(1), flotilla.Reject("why")], "^why$"),
+                                                 ("once", [ValueError(), flotilla.Retry(1, "why")], "^why$"),
+                                                 ("once", [ValueError("why")], "^ValueError: why$"),
+                                                 ("once", [SystemExit(3)], "^SystemExit: 3$")])
+def test_error_of_a_subtask_decides_the_outcome(flotilla_dev, queue, errors, text):
+    app = flotilla.Client()
+
+    async def fail(error):
+        raise error
+
+    @app.worker(queue)
+    async def work(job):
+        assert job.attempt == 1
+        async with asyncio.TaskGroup() as group:
+            for error in errors if job.text == "bad" else []:
+                group.create_task(fail(error))
+
+    with app.running(grace=1):
+        with pytest.raises(flotilla.RequestFailed, match=text):
+            app.request(queue, "bad")
+        app.request(queue, "good")
+
+
+def test_argument_errors_name_the_argument(flotilla_dev):
+    for name, value in ("timeout", None), ("concurrency", 1.5), ("lease", "5"):
+        with pytest.raises(TypeError, match=name + " must be"):
+            shared.worker("mail", **{name: value})
+    shared.send("mail", "", id=(wanted := uuid.uuid4()))
+    assert flotilla_dev.wait_for_messages("mail")[0].headers["message-id"] == str(wanted)
 
 
 def test_async_handler_that_blocks_its_loop_keeps_its_lease(flotilla_dev):

@@ -107,7 +107,7 @@ def errors_name_their_cause(case):
     address = "127.0.0.1:%d" % free_port()
     has(case.caller({"FLOTILLA_HTTP": "http://" + address}, deadline=1).error("send", "q", text=""), address)
     nodes = f"http://{address},{case.cluster.environment['FLOTILLA_HTTP_NODES']}"
-    has(case.caller({"FLOTILLA_HTTP": "http://" + address, "FLOTILLA_HTTP_NODES": nodes}).error("send", "missing", text=""), "does not exist")
+    has(case.caller({"FLOTILLA_HTTP": "http://" + address, "FLOTILLA_HTTP_NODES": nodes}).error("send", "missing", text=""), "no such queue")
 
 
 @scenario()
@@ -123,6 +123,35 @@ def sends_of_a_job_inherit_its_ids(case):
         same((first["correlation-id"], second["correlation-id"]), ("order-1", "second"))
         check(first.get("message-id") != "first" and not {"reply-to", "private"} & first.keys(), "it inherited too much: %s" % first)
     same(case.messages(replies, 1)[0]["headers"]["correlation-id"], "order-1")
+
+
+@scenario()
+def forwarded_headers_describe_the_new_message(case):
+    queue, target, replies = case.queue(priorities=3), case.queue(dedup_window="1h"), case.queue()
+    own = {"reply-to": replies, "flotilla-dedup-id": "d", "flotilla-priority": "2", "flotilla-ttl": "3600000", "flotilla-due": "1"}
+    send = {"do": "call", "op": "send", "to": target, "text": "not JSON"}
+    calls = [{**send, "forward": True, "headers": {"part": part}} for part in "abc"]
+    chosen = {"content-type": "application/json", "flotilla-ttl": own["flotilla-ttl"]}
+    case.put(queue, [*calls, {**send, "headers": chosen}], id="first", tenant="t", **own)
+    case.worker(queue)
+    case.drained(queue, acknowledged=1, retried=0)
+    *forwarded, last = [message["headers"] for message in case.messages(target, 4)]
+    same([(headers["tenant"], headers["part"]) for headers in forwarded], [("t", part) for part in "abc"])
+    same([headers.keys() & {*own, "content-type"} for headers in forwarded], [set()] * 3)
+    same({name: last.get(name) for name in chosen}, chosen)
+
+
+@scenario()
+def only_the_id_identifies_a_message(case):
+    queue, caller = case.queue(), case.caller()
+    for op in "send", "publish", "request":
+        for name in "message-id", "flotilla-dedup-id":
+            has(caller.error(op, queue, text="", headers={name: "M"}), "the header " + name)
+    has(caller.error("send", queue, text="", id="a\ud800"), "surrogate")
+    has(caller.error("send", queue, text="", id=5), "id must be")
+    for _ in range(2):  # Without a dedup-window, the node itself ignores the header.
+        case.put(queue, id="M")
+    case.messages(queue, 2)
 
 
 @scenario()

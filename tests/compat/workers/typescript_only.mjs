@@ -13,8 +13,32 @@ async function start(t) {
   const client = new Client({ urls: node.url, env: {}, logger: { warn: (text) => warnings.push(text) } });
   t.after(() => client.close().finally(node.stop));
   assert.ok((await fetch(`${node.url}/v1/queues/jobs`, { method: "PUT", body: "{}" })).ok);
-  return { client, warnings };
+  return { client, warnings, node };
 }
+
+test("input that would be lost is an error", async (t) => {
+  const { client, node } = await start(t);
+  for (const body of [new Blob(["a"]), Promise.resolve(1), new Map(), { nested: new Set() }, [NaN]])
+    await assert.rejects(client.send("jobs", body), /JSON cannot represent/);
+  for (const options of [{ headers: new Headers() }, { delay: 5000 }, { priority: NaN }, { key: 5 }])
+    await assert.rejects(client.send("jobs", "", options), new RegExp(`option ${Object.keys(options)}`));
+  assert.throws(() => client.worker("jobs", { timeout: 50 }, () => {}), /unknown option timeout;.*timeoutMs/);
+  assert.throws(() => new Client({ url: node.url }), /unknown option url/);
+  await assert.rejects(client.run({ grace: 1 }), /unknown option grace/);
+  await assert.rejects(node.waitForMessages("jobs", { timeoutMs: 0 }), /it has 0/);
+  await client.send("jobs", { at: new Date(0), absent: undefined }, { key: Buffer.from("k") });
+  assert.deepEqual((await node.waitForMessages("jobs"))[0].json(), { at: "1970-01-01T00:00:00.000Z" });
+});
+
+test("a generator does not acknowledge its job", async (t) => {
+  const { client, node } = await start(t);
+  const body = JSON.stringify({ settings: { "max-attempts": "1" } });
+  assert.ok((await fetch(`${node.url}/v1/queues/once`, { method: "PUT", body })).ok);
+  void client.worker("once", { concurrency: 2 }, (job) => (job.json() ? function* () {} : async function* () {})()).run();
+  await Promise.all([client.send("once", true), client.send("once", false)]);
+  for (const { headers } of await node.waitForMessages("once.dead", { count: 2 }))
+    assert.match(headers["flotilla-dead-error"], /^TypeError: the handler returned a generator/);
+});
 
 test("an invalid message fails alone in its batch", async (t) => {
   const { client } = await start(t);

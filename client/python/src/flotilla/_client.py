@@ -27,6 +27,8 @@ STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGBREA
 SIGNAL_POLL_INTERVAL = 0.2
 
 _clients: weakref.WeakSet["BaseClient"] = weakref.WeakSet()
+_replaced_handlers: dict[int, Any] = {}  # By signal, while `run` is active.
+_forking = threading.local()
 
 
 class BaseClient(BaseSender):
@@ -57,7 +59,10 @@ class BaseClient(BaseSender):
         """
         if not isinstance(queue, str):
             raise TypeError('a worker needs the name of its queue, as in @app.worker("mail")')
-        limit, lease_ms = seconds(timeout), None if lease is None else milliseconds(lease)
+        if not isinstance(concurrency, int):
+            raise TypeError(f"concurrency must be an integer, but is {concurrency!r}")
+        limit = seconds(timeout, "timeout")
+        lease_ms = None if lease is None else milliseconds(lease, "lease")
         if concurrency < 1 or limit == 0:
             raise ValueError("concurrency and timeout must be positive")
         if lease_ms is not None and not 0 < lease_ms <= MAX_LEASE_MS:
@@ -83,7 +88,7 @@ class BaseClient(BaseSender):
     def _start(self, handler_loop: asyncio.AbstractEventLoop, grace: Duration) -> WorkerGroup:
         if not self._registrations:
             raise RuntimeError("the client has no workers; register one with @app.worker(QUEUE)")
-        return WorkerGroup(self._get_core(), self._registrations, handler_loop, seconds(grace))
+        return WorkerGroup(self._get_core(), self._registrations, handler_loop, seconds(grace, "grace"))
 
 
 class Client(BaseClient, Sender):
@@ -182,9 +187,41 @@ def _stop_on_signals(group: WorkerGroup) -> Iterator[None]:
     # An event loop's add_signal_handler does not exist on Windows.
     previous: dict[int, Any] = {}
     if threading.current_thread() is threading.main_thread():
-        previous = {number: signal.signal(number, lambda *_: group.stop()) for number in STOP_SIGNALS}
+        previous = {number: signal.getsignal(number) or signal.SIG_DFL for number in STOP_SIGNALS}
+    is_outermost = bool(previous) and not _replaced_handlers
+    if is_outermost:
+        _replaced_handlers.update(previous)
+    _set_handlers(dict.fromkeys(previous, lambda *_: group.stop()))
     try:
         yield
     finally:
-        for number, handler in previous.items():
-            signal.signal(number, signal.SIG_DFL if handler is None else handler)
+        _set_handlers(previous)
+        if is_outermost:
+            _replaced_handlers.clear()
+
+
+def _set_handlers(handlers: dict[int, Any]) -> None:
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
+
+
+def _block_signals() -> None:
+    # Python discards a signal that reaches a child before its handlers are restored.
+    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, list(_replaced_handlers))
+
+
+def _unblock_signals() -> None:
+    signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
+
+
+def _reset_child() -> None:
+    """A forked child has neither the workers that a signal would stop, nor the threads that hold locks."""
+    for client in _clients:
+        client._lock = threading.Lock()
+    _set_handlers(_replaced_handlers)
+    _replaced_handlers.clear()
+    _unblock_signals()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_block_signals, after_in_parent=_unblock_signals, after_in_child=_reset_child)

@@ -93,7 +93,7 @@ class Cluster:
     ) -> T:
         """Repeats `attempt` after transient failures, for `deadline` seconds. It must be idempotent."""
         deadline = self._settings.deadline if deadline is None else deadline
-        backoff, may_log_in_again, reason = BACKOFF_MIN, True, "no response"
+        backoff, may_log_in_again, reason = BACKOFF_MIN, True, f"no response from {self._current().url}"
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(deadline):
                 while True:

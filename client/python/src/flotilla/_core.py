@@ -32,7 +32,7 @@ class Core:
 
     def __init__(self, settings: Settings) -> None:
         self.pid = os.getpid()
-        self._settings = settings
+        self.settings = settings
         self._cluster = Cluster(settings)
         self._sends = Batcher(self._cluster, "messages")
         self._settlements = Batcher(self._cluster, "settlements")
@@ -66,7 +66,7 @@ class Core:
         del record["headers"]["message-id"]  # The node derives a request's id from the key and the user.
         body = record | {"result_ttl_ms": math.ceil(max(timeout, DEFAULT_RESULT_TTL) * 1000)}
         submission = self._queue_call(queue, "requests", body, key)
-        result = await self._call_unbatched(submission, min(timeout, self._settings.deadline))
+        result = await self._call_unbatched(submission, min(timeout, self.settings.deadline))
         poll = Call(submission.subject, f"{result['url']}?wait_ms={LONG_POLL_MS}")
         try:
             while "reply" not in result:
@@ -86,7 +86,7 @@ class Core:
         if lease_ms is not None:
             body["lease_ms"] = lease_ms
         # A short deadline of the client would end each long poll.
-        deadline = self._settings.deadline + LONG_POLL_MS / 1000
+        deadline = self.settings.deadline + LONG_POLL_MS / 1000
         return list(
             (await self._cluster.call(self._queue_call(queue, "receive", body), deadline))["messages"]
         )
@@ -101,8 +101,8 @@ class Core:
         self, queue: str, operation: str, body: Json, headers: dict[str, str] | None = None
     ) -> Call:
         path = f"/v1/queues/{quote(queue, safe='')}/{operation}"
-        if self._settings.vhost is not None:
-            path += f"?vhost={quote(self._settings.vhost, safe='')}"
+        if self.settings.vhost is not None:
+            path += f"?vhost={quote(self.settings.vhost, safe='')}"
         return Call(f"queue {queue!r}", path, serialize(body), headers or {})
 
     async def _call_unbatched(self, call: Call, deadline: float | None = None) -> Json:

@@ -6,15 +6,18 @@ Duration = float | timedelta
 """A number is in seconds."""
 
 
-def seconds(duration: Duration) -> float:
+def seconds(duration: Duration, name: str) -> float:
+    """`name` is the argument's, for the error."""
     value = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if not isinstance(value, int | float):
+        raise TypeError(f"{name} must be a number of seconds or a timedelta, but is {duration!r}")
     if not 0 <= value < float("inf"):
-        raise ValueError(f"a duration must be finite and not negative, but is {duration!r}")
+        raise ValueError(f"{name} must be finite and not negative, but is {duration!r}")
     return value
 
 
-def milliseconds(duration: Duration) -> int:
-    return round(seconds(duration) * 1000)
+def milliseconds(duration: Duration, name: str) -> int:
+    return round(seconds(duration, name) * 1000)
 
 
 class Error(Exception):
@@ -54,7 +57,7 @@ class Retry(Exception):
 
     def __init__(self, after: Duration, reason: str = "the handler asked for a retry") -> None:
         super().__init__(after, reason)
-        self.after = seconds(after)
+        self.after = seconds(after, "after")
         self.reason = reason
 
     def __str__(self) -> str:

@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
+import os
+import re
 import threading
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
@@ -16,6 +18,9 @@ from ._sender import AsyncSender, BaseSender, Sender
 from ._threads import ThreadPool
 
 TRACE_HEADERS = ("traceparent", "tracestate", "b3")
+# These identify, route or schedule one message. A handler may well choose the lifetime that its job has.
+OWN_HEADER = re.compile(r"message-id$|reply-to$|flotilla-(?!ttl$)")
+BODY_HEADERS = {"content-type", "content-encoding"}
 
 
 class BaseJob(Message, BaseSender):
@@ -38,11 +43,20 @@ class BaseJob(Message, BaseSender):
         self.attempts_left = delivery.get("attempts_left")
 
     def _get_core(self) -> Core:
+        if self._core.pid != os.getpid():  # A fork does not copy the core's thread.
+            self._core = Core(self._core.settings)
         return self._core
 
-    def _inherited_headers(self) -> Mapping[str, str]:
+    def _outgoing_headers(self, given: Mapping[str, str], body: object) -> dict[str, str]:
+        """Adds the inherited headers, and omits the copied ones that are true only of the job's message."""
+        copied = {name for name in self.headers if given.get(name) == self.headers[name]}
+        if omitted := set(filter(OWN_HEADER.match, copied)):
+            data = body.encode() if isinstance(body, str) else body
+            is_same_body = isinstance(data, bytes) and data == self.body
+            omitted |= copied & {"flotilla-ttl", *(() if is_same_body else BODY_HEADERS)}
         traces = {name: self.headers[name] for name in TRACE_HEADERS if name in self.headers}
-        return {"correlation-id": self.headers.get("correlation-id", self.id), **traces}
+        kept = {name: value for name, value in given.items() if name not in omitted}
+        return {"correlation-id": self.headers.get("correlation-id", self.id), **traces, **kept}
 
 
 class Job(BaseJob, Sender):

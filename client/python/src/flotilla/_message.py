@@ -55,6 +55,8 @@ def encode(body: object, key: str | bytes | None, headers: Mapping[str, str]) ->
     if not isinstance(body, str | bytes | bytearray | memoryview):
         body = json.dumps(body, allow_nan=False)
         headers = {"content-type": "application/json", **headers}
+    if not isinstance(key, str | bytes | None):
+        raise TypeError(f"key must be a string or bytes, but is {key!r}")
     record = {"headers": dict(headers), **_member("value", body)}
     return record if key is None else record | _member("key", key)
 
@@ -71,10 +73,12 @@ def serialize(value: Json) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()
 
 
-def message_id(wanted: str | None) -> str:
+def message_id(wanted: str | uuid.UUID | None) -> str:
     """Returns an id that can be an HTTP header. Any id must work, because a job's id is another sender's."""
-    if wanted is None:
-        return str(uuid.uuid4())
+    if wanted is None or isinstance(wanted, uuid.UUID):
+        return str(wanted or uuid.uuid4())
+    if not isinstance(wanted, str):
+        raise TypeError(f"id must be a string or a UUID, but is {wanted!r}")
     if not wanted:
         raise ValueError("a message's id must not be empty")
     if len(wanted.encode()) <= MAX_ID_LENGTH and wanted.isprintable() and wanted == wanted.strip():

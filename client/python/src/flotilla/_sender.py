@@ -2,6 +2,7 @@
 
 import abc
 import asyncio
+import uuid
 from collections.abc import Mapping
 from concurrent.futures import Future
 from typing import TypedDict, Unpack
@@ -14,7 +15,7 @@ from ._message import Json, Message, encode, message_id
 class Envelope(TypedDict, total=False):
     """The keyword arguments that every kind of message takes."""
 
-    id: str | None
+    id: str | uuid.UUID | None
     """The header message-id, by which the cluster drops a repetition. The default is a random UUID."""
     key: str | bytes | None
     """Selects the partition, and orders the messages of a queue that has order=key."""
@@ -27,15 +28,19 @@ class BaseSender(abc.ABC):
     @abc.abstractmethod
     def _get_core(self) -> Core: ...
 
-    def _inherited_headers(self) -> Mapping[str, str]:
-        return {}
+    def _outgoing_headers(self, given: Mapping[str, str], body: object) -> dict[str, str]:
+        return dict(given)
 
     def _record(self, body: object, envelope: Envelope) -> Json:
         if unknown := envelope.keys() - Envelope.__optional_keys__:
             raise TypeError(f"unexpected keyword argument {unknown.pop()!r}")
-        headers = {**self._inherited_headers(), **(envelope.get("headers") or {})}
-        wanted = envelope.get("id")
-        headers["message-id"] = message_id(headers.get("message-id") if wanted is None else wanted)
+        headers = self._outgoing_headers(envelope.get("headers") or {}, body)
+        if names := headers.keys() & {"message-id", "flotilla-dedup-id"}:
+            raise ValueError(
+                f"the header {names.pop()} could make different messages count as one; "
+                "pass id= instead, or forward a job's headers with the job's own methods"
+            )
+        headers["message-id"] = message_id(envelope.get("id"))
         return encode(body, envelope.get("key"), headers)
 
     def _send(
@@ -43,7 +48,7 @@ class BaseSender(abc.ABC):
     ) -> Future[None]:
         record = self._record(body, envelope)
         if delay is not None:
-            record["delay_ms"] = milliseconds(delay)
+            record["delay_ms"] = milliseconds(delay, "delay")
         if priority is not None:
             record["priority"] = priority
         core = self._get_core()
@@ -55,7 +60,7 @@ class BaseSender(abc.ABC):
 
     def _request(self, queue: str, body: object, timeout: Duration, envelope: Envelope) -> Future[Message]:
         core = self._get_core()
-        return core.submit(core.request(queue, self._record(body, envelope), seconds(timeout)))
+        return core.submit(core.request(queue, self._record(body, envelope), seconds(timeout, "timeout")))
 
 
 class Sender(BaseSender):

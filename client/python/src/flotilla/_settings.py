@@ -47,7 +47,7 @@ class Settings:
             if not url.startswith(("http://", "https://")):
                 raise ValueError(f"the address {url!r} must be a URL, such as {DEFAULT_URL}")
         self.vhost = options.get("vhost")
-        self.deadline = seconds(options.get("deadline", 30))
+        self.deadline = seconds(options.get("deadline", 30), "deadline")
         if not 0 < self.deadline <= MAX_DEADLINE:
             raise ValueError(f"the deadline must be above 0 and at most {MAX_DEADLINE} seconds")
 

@@ -1,6 +1,7 @@
 """The library's threads. All are daemons, so that a hung handler cannot prevent the process from exiting."""
 
 import asyncio
+import contextlib
 import queue
 import threading
 from collections.abc import Callable
@@ -11,14 +12,22 @@ class LoopThread:
 
     def __init__(self, name: str) -> None:
         self.loop = asyncio.new_event_loop()
+        self._is_stopped = False
         threading.Thread(target=self._run, name=name, daemon=True).start()
 
     def _run(self) -> None:
         with asyncio.Runner(loop_factory=lambda: self.loop):  # Cancels the remaining tasks at its end.
-            self.loop.run_forever()
+            while not self._is_stopped:
+                # asyncio raises these two out of the loop, but also gives them to the task's waiter.
+                with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                    self.loop.run_forever()
+
+    def _stop(self) -> None:
+        self._is_stopped = True
+        self.loop.stop()
 
     def close(self) -> None:
-        self.loop.call_soon_threadsafe(self.loop.stop)
+        self.loop.call_soon_threadsafe(self._stop)
 
 
 class ThreadPool:

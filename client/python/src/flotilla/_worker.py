@@ -156,6 +156,7 @@ class Worker:
             except Exception as failure:
                 error = failure
 
+        raised, error = error, _decisive(error)
         is_deliberate = isinstance(error, Reject | Retry | TimeLimitExceeded)
         summary, stack = _describe(error, is_deliberate)
         is_final = isinstance(error, Reject) or job.attempts_left == 0
@@ -163,7 +164,7 @@ class Worker:
             logging.ERROR if is_final else logging.WARNING,
             "job %s of %s failed in attempt %d: %s",
             *(job.id, job.queue, job.attempt, summary),
-            exc_info=None if is_deliberate else error,
+            exc_info=None if is_deliberate and raised is error else raised,
         )
         if is_final:
             try:
@@ -175,13 +176,13 @@ class Worker:
             "error": _clip(summary + stack),
         }
         if isinstance(error, Retry):
-            settlement["delay_ms"] = milliseconds(min(error.after, MAX_RETRY_DELAY))
+            settlement["delay_ms"] = milliseconds(min(error.after, MAX_RETRY_DELAY), "after")
         return settlement
 
     async def _reply(self, job: BaseJob, body: object, headers: dict[str, str]) -> None:
         if address := job.headers.get("reply-to"):
             try:
-                await self._core.reply(address, encode(body, None, {**job._inherited_headers(), **headers}))
+                await self._core.reply(address, encode(body, None, job._outgoing_headers(headers, body)))
             except ApiError as error:
                 if error.status not in (404, 410):
                     raise
@@ -253,6 +254,16 @@ async def _cancel(tasks: Sequence[asyncio.Task[Any]]) -> None:
     # The HTTP library can absorb a cancellation that arrives while it connects, so this repeats it.
     while pending := [task for task in tasks if task.cancel()]:
         await asyncio.wait(pending, timeout=0.1)
+
+
+def _decisive(error: BaseException) -> BaseException:
+    """Returns the member of a group that decides the outcome: a Reject, the longest Retry, or the first."""
+    if not isinstance(error, BaseExceptionGroup):
+        return error
+    return max(
+        map(_decisive, error.exceptions),
+        key=lambda each: (isinstance(each, Reject), each.after if isinstance(each, Retry) else -1),
+    )
 
 
 def _describe(error: BaseException, is_deliberate: bool) -> tuple[str, str]:

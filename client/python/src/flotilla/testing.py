@@ -52,7 +52,7 @@ class DevNode:
 
         The queue may still be missing, as a dead-letter queue is until its first message.
         """
-        end = time.monotonic() + seconds(timeout)
+        end = time.monotonic() + seconds(timeout, "timeout")
         with httpx.Client(base_url=self.url, trust_env=False, verify=False) as http:  # The node has no TLS.
             while True:
                 response = http.get(f"/v1/queues/{quote(queue, safe='')}/messages", params={"limit": count})
