@@ -13,6 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 LINK_TARGET = re.compile(r"(?:(?<=\]\()|(?<=\]: ))[\w./-]+(?=[#)]|$)", re.M)
 IMAGES = (".png", ".svg")
+THEME_FILES = {"logo.svg": ROOT / "client/console/icon.svg", "site.css": ROOT / "packaging/site/site.css"}
 
 # The first matching pattern gives a page its weight in the search. A page without a weight is not indexed.
 SEARCH_WEIGHTS = (
@@ -54,6 +55,8 @@ def on_config(config):
         if line.startswith("## "):
             tab = line[3:]
             places.setdefault("README.md", (tab, None))
+        if tab is None:
+            continue
         folder = line.split("|")[1].strip() if line.startswith("|") else None
         for target in re.findall(r"\]\(([\w./-]+)\)", line):
             page = site_path((DOCS / target).resolve())
@@ -66,6 +69,8 @@ def on_config(config):
 
 
 def on_files(files, config):
+    for name, path in THEME_FILES.items():
+        files.append(File.generated(config, name, content=path.read_bytes()))
     sources.clear()
     sources.update({file.src_uri: DOCS / file.src_uri for file in files.documentation_pages()})
     pending = list(sources.values())
@@ -110,6 +115,8 @@ def on_page_markdown(markdown, page, **_):
     return indent_lists(LINK_TARGET.sub(relink, markdown)) if sources[name].suffix == ".md" else markdown
 
 
-def on_page_content(html, **_):
-    """Removes the backslash that a table needs before a vertical bar. MkDocs keeps it in code."""
+def on_page_content(html, page, **_):
+    """Adds the logo to the home page. Removes the backslash that a table needs before a vertical bar, which MkDocs keeps in code."""
+    if page.file.src_uri == "README.md":
+        html = re.sub(r"<h1[^>]*>", r'\g<0><img src="logo.svg" alt="">', html, count=1)
     return re.sub(r"<td.*?</td>", lambda cell: cell[0].replace("\\|", "|"), html)

@@ -5,6 +5,7 @@ site_dir: ../../build/site
 use_directory_urls: false # so that the pages also open without a server
 strict: true
 hooks: [hooks.py]
+extra_css: [site.css]
 not_in_nav: /decisions/
 validation:
   omitted_files: warn
@@ -13,8 +14,10 @@ validation:
   anchors: warn
 theme:
   name: material
+  logo: logo.svg
+  favicon: logo.svg
   font: false # The default font comes from another host.
-  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight, toc.integrate]
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_readme.sh BUILD_DIR: runs the commands of the README's quick start, of docs/tutorials/cluster.md, and
+# test_readme.sh BUILD_DIR: runs the commands of the README's example, of docs/tutorials/cluster.md, and
 # of the introduction of docs/reference/kafka.md.
 set -euo pipefail
 export PATH=$1:$PATH
@@ -18,14 +18,14 @@ fail() { cat out >&2; echo "FAILED: $1" >&2; exit 1; }
 run_commands() { "$root/tests/cluster/support/run_markdown.sh" >out 2>&1 || fail "a command of $1 failed"; }
 
 # The README's first terminal. Other tests run beside this one, so the node cannot have the default ports.
-awk '/^## /{ on = /^## Start$/ } on' "$root/README.md" >readme
+awk '/^## How it compares$/{ exit } 1' "$root/README.md" >readme
 grep -q '^    flotilla dev  *#' readme || fail "the README does not start with flotilla dev"
 mkfifo addresses
 flotilla dev --any-ports --json >addresses &
 dev=$!
 bootstrap=$(timeout 120 jq -rn 'input.native' <addresses)
 grep -v '^    flotilla dev ' readme | FLOTILLA_BOOTSTRAP=$bootstrap run_commands "the README"
-grep -q 'dead letter' out || fail "the README's commands did not run"
+grep -q 'moved 1 dead letter' out || fail "the README's commands did not run"
 kill $dev
 wait $dev || fail "flotilla dev did not stop cleanly"
 dev=

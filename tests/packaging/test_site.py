@@ -24,6 +24,21 @@ class Handler(http.server.SimpleHTTPRequestHandler):
         pass
 
 
+def check_home(tab):
+    tab.shows("a replicated message broker")
+    expect(tab.page.get_by_label("Tabs").get_by_role("link")).to_have_text(["Start", "Guides", "Reference", "Internals"])
+    assert tab.page.locator("h1 img").evaluate("logo => logo.naturalWidth > 0")
+
+
+def check_code_is_not_cut_off(tab):
+    for width in 400, 1280:
+        tab.page.set_viewport_size({"width": width, "height": 720})
+        for page in "tutorials/python", "queues/work-queue", "how-to/deploy", "index":
+            tab.page.goto(f"{tab.url.rstrip('/')}/{page}.html")
+            hidden = tab.page.locator("pre > code").evaluate_all("all => all.filter(c => c.scrollWidth > c.clientWidth).length")
+            assert hidden == 0, f"{page} cuts off {hidden} blocks of code at a width of {width}"
+
+
 def check_navigation(tab):
     tab.click("Guides", tab.page.get_by_label("Tabs"))
     tab.click("Scale a consumer group")
@@ -63,6 +78,8 @@ def main():
         threading.Thread(target=server.serve_forever, daemon=True).start()
         with console(f"http://127.0.0.1:{server.server_port}") as tab:
             tab.page.goto(tab.url)
+            check_home(tab)
+            check_code_is_not_cut_off(tab)
             check_navigation(tab)
             check_search(tab)
             check_blocks(tab, site)
