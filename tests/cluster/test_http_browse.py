@@ -124,9 +124,9 @@ def check_queue_browses_newest_first(c, api):
     for topic, selector in (("few", "key <> 'k1'"), ("mixed", "offset < 20 OR offset BETWEEN 1495 AND 1505 OR offset > 3040")):
         api("PUT", f"/queues/on-{topic}", {"settings": {"topic": topic, "start": "earliest", "filter": selector}})
         assert api("GET", f"/queues/on-{topic}")["topic"] == topic
-        oldest, newest = ([(m["partition"], -m["offset"]) for m in pages(api, f"/queues/on-{topic}/messages", "messages", order=order, limit=7)]
-                          for order in ("oldest", "newest"))
-        assert len(oldest) > 30 and newest == sorted(oldest)
+        stored, oldest, newest = ([(m["partition"], m["offset"]) for m in pages(api, f"/queues/on-{topic}/messages", "messages", order=order, limit=7)]
+                                  for order in ("partition", "oldest", "newest"))
+        assert len(stored) > 30 and stored == sorted(stored) == sorted(oldest, key=lambda m: m[0]) == sorted(newest[::-1], key=lambda m: m[0])
 
 
 def edges(api):
@@ -194,6 +194,48 @@ def test_figures_and_flows_hide_what_the_user_may_not_describe():
         for path in ("/topics/open/records", "/queues/open/dead-letters"):
             ann("GET", path, status=403)
         ann("POST", "/groups/open/reset", {"to": "end", "dry_run": True}, 403)
+
+
+def test_queue_order():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        api("POST", "/topics", {"name": "t", "partitions": 5})
+        api("PUT", "/queues/q", {"settings": {"topic": "t"}})
+        start_ms = int(time.time() * 1000) - 60000
+
+        def produce(numbers, partition_of, time_of=lambda n: n):
+            for partition in {partition_of(n) for n in numbers}:
+                records = [{"key": str(n), "value": "x" * (400000 if n % 40 == 7 else 1), "timestamp": start_ms + time_of(n)}
+                           for n in numbers if partition_of(n) == partition]
+                c.tool("produce", "t", "--from-json", "-p", str(partition), input="".join(json.dumps(r) + "\n" for r in records))
+
+        def listed(queue="q", **query):
+            return [int(m["key"]) for m in pages(api, f"/queues/{queue}/messages", "messages", **query)]
+
+        produce(range(200), lambda n: (0, 3, 1, 3, 3, 0, 4)[n % 7] if n < 150 else 1)  # Partition 2 stays empty.
+        for order, sign in (("oldest", 1), ("newest", -1)):
+            for limit in (1, 7, 1000):
+                assert listed(order=order, limit=limit) == list(range(200))[::sign], (order, limit)
+            assert listed(order=order, limit=2, search="19") == [19, 119, *range(190, 200)][::sign]
+            assert listed(order=order, limit=1, filter="key IN ('3', '77', '160')") == [3, 77, 160][::sign]
+        assert [int(m["key"]) for m in json.loads(c.tool("queue", "peek", "q", "--count", "5", "--json"))["messages"]] == list(range(5))
+        cursor = api("GET", "/queues/q/messages?order=newest&limit=1")["cursor"]
+        api("GET", f"/queues/q/messages?order=oldest&cursor={cursor}", status=400)
+
+        # Wrong clocks change only the order, and a list does not follow the messages that arrive after its first page.
+        produce(range(200, 260), lambda n: n % 5, lambda n: n * 37 % 11)
+        for order in ("oldest", "newest"):
+            assert sorted(listed(order=order, limit=3)) == list(range(260))
+        first = api("GET", "/queues/q/messages?limit=3")
+        produce([260], lambda n: 2)
+        assert sorted([int(m["key"]) for m in first["messages"]] + listed(cursor=first["cursor"])) == list(range(260))
+
+        # A message that is moved to an attached queue lies in its inbox.
+        api("PUT", "/queues/other")
+        api("POST", "/queues/other/messages", {"key": "261", "value": "x"})
+        assert api.redrive("/queues/other", {"to": "q"})["moved"] == 1
+        eventually(lambda: listed(order="newest", limit=50)[0] == 261)
+        assert sorted(listed(limit=50)) == list(range(262))
 
 
 if __name__ == "__main__":

@@ -337,6 +337,8 @@ static void scan(struct queue_operator *o, const struct definition *d, bool disc
     json_object_set_new(arguments, "limit", json_integer(limit));
     if (discards)
         fates_allow_purge(o->verifier, d->name);
+    else
+        json_object_set_new(arguments, "order", json_string("partition"));
     begin(o, discards ? "queue_scans_discard" : "queue_scans_list", d->name, NULL);
     run(o, discards ? "discardMessages" : "browseQueue", arguments);
 }

@@ -2,6 +2,7 @@
  * by the ids of their holders, and then every node reports the clients behind its ids. A *key* is such an id
  * as text. A lease whose key no node reports has an unknown client. */
 #include "node/api/operations/browse/consumers.h"
+#include "node/api/operations/browse/tail.h"
 #include "node/api/operations/figures.h"
 #include "node/api/values.h"
 #include "node/config/config.h"
@@ -236,7 +237,7 @@ static int64_t moving_age_ms(const struct api_call *call, const struct queue_hol
 
 /* ---- the holders of messages ---- */
 
-void consumers_mark_message(const struct api_call *call, json_t *message, const struct queue_hold *hold)
+static void mark_message(const struct api_call *call, json_t *message, const struct queue_hold *hold)
 {
     char key[KEY_SIZE];
     json_t *holder = describe_hold(hold);
@@ -250,6 +251,14 @@ void consumers_mark_message(const struct api_call *call, json_t *message, const 
     set_text(holder, "key", key_of(key, hold->boot, hold->number));
     if (hold->time_ms != 0)
         row_set_integer(holder, "deadline_ms", hold->time_ms);
+}
+
+json_t *consumers_describe_message(const struct api_call *call, const struct scanned_message *m)
+{
+    json_t *message = scan_describe_message(m);
+    if (m->hold.count > 0)
+        mark_message(call, message, &m->hold);
+    return message;
 }
 
 static void on_holders_named(struct api_call *call, json_t *results)

@@ -6,8 +6,8 @@
 
 extern const struct field message_holder_fields[];
 
-/* Sets the message's member "holder" to what the leader knows. */
-void consumers_mark_message(const struct api_call *call, json_t *message, const struct queue_hold *hold);
+/* Works like scan_describe_message, and sets the member "holder" to what the leader knows. */
+json_t *consumers_describe_message(const struct api_call *call, const struct scanned_message *message);
 /* Completes those members in the result's "messages", and responds. Takes over `result`, and uses `state`. */
 void consumers_respond_messages(struct api_call *call, uint64_t queue_id, json_t *result);
 

@@ -1,13 +1,13 @@
 /* The operations that browse, summarize, count and discard the messages of a queue. A request performs
  * steps of a scan until it has enough, and returns a cursor. */
 #include "node/api/gather.h"
+#include "node/api/operations/browse/by_time.h"
 #include "node/api/operations/browse/consumers.h"
 #include "node/api/operations/browse/dead_letters.h"
 #include "node/api/operations/browse/message_search.h"
 #include "node/api/operations/browse/tail.h"
 #include "node/api/operations/selection.h"
 #include "node/api/values.h"
-#include "node/env/sabotage.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +18,6 @@ enum {
     RESPONSE_BYTES = 1024 * 1024,
     SUMMARY_MESSAGES = 20000,
     SUMMARY_GROUPS = 500,
-    WINDOW_GROWTH = 4,
 };
 
 struct scanning {
@@ -37,11 +36,6 @@ struct scanning {
     struct scan_cursor rest; /* The messages that remain. */
     bool is_complete;
     bool is_cut; /* True if the last step has returned more messages than fit into the response. */
-
-    /* For the newest messages first. */
-    int64_t window;
-    json_t *window_messages;
-    size_t window_bytes;
 };
 
 /* ---- steps ---- */
@@ -58,8 +52,6 @@ static void on_step(struct inspect_req *req, int status)
     s->after_step(s);
 }
 
-static void after_range(struct scanning *s);
-
 static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_messages,
                  void (*after)(struct scanning *s))
 {
@@ -69,10 +61,7 @@ static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_mes
     s->scan.max_messages = (uint32_t)MIN(max_messages, API_PAGE_MAX);
     s->after_step = after;
     s->steps++;
-    if (after == after_range) /* The range of a partition includes the messages without the text. */
-        queue_scan(s->call->session, &s->req, s->queue_id, &s->scan, on_step);
-    else
-        message_search_scan(&s->message_search, s->call, &s->req, s->queue_id, &s->scan, on_step);
+    message_search_scan(&s->message_search, s->call, &s->req, s->queue_id, &s->scan, on_step);
 }
 
 static bool is_finished(const struct scanning *s)
@@ -117,15 +106,7 @@ json_t *scan_describe_message(const struct scanned_message *m)
     return message;
 }
 
-static json_t *describe_with_holder(const struct scanning *s, const struct scanned_message *m)
-{
-    json_t *message = scan_describe_message(m);
-    if (m->hold.count > 0)
-        consumers_mark_message(s->call, message, &m->hold);
-    return message;
-}
-
-/* ---- oldest first ---- */
+/* ---- one partition after the other ---- */
 
 static void on_message(struct inspect_req *req, const struct scanned_message *m)
 {
@@ -138,9 +119,8 @@ static void on_message(struct inspect_req *req, const struct scanned_message *m)
         /* The request's cursor has no end if the step has completed its partition. */
         s->rest = (struct scan_cursor){m->ref.partition, m->ref.offset,
                                        MAX(req->cursor.end_offset, s->rest.end_offset)};
-        s->rest.offset += env_sabotaged(s->call->service->env, SABOTAGE_QUEUE_SEARCH_SKIPS);
     } else if (s->messages != NULL) {
-        json_array_append_new(s->messages, describe_with_holder(s, m));
+        json_array_append_new(s->messages, consumers_describe_message(s->call, m));
         s->bytes += value_record_bytes(&m->record);
     } else if (m->state != MESSAGE_MOVING) { /* A moving letter has been redriven already. */
         dead_letters_add(s->summary, &m->record);
@@ -168,92 +148,6 @@ static void scan_forward(struct scanning *s)
         step(s, s->rest, searches ? API_PAGE_MAX : s->limit - s->count, after_forward);
 }
 
-/* ---- newest first. A leader scans only forward. The first step in a partition therefore finds its range,
- * and each further step reads a window of offsets at the end of what remains. ---- */
-
-static void scan_backward(struct scanning *s);
-
-static bool step_reached_its_end(const struct scanning *s)
-{
-    return s->req.is_complete || s->req.cursor.end_offset == 0;
-}
-
-/* The last step has then reached its end, so its cursor names the next partition or the inbox. */
-static void leave_finished_partition(struct scanning *s)
-{
-    if (s->rest.offset < s->rest.end_offset)
-        return;
-    s->rest = s->req.cursor;
-    s->is_complete = s->req.is_complete;
-}
-
-static void on_oldest_message(struct inspect_req *req, const struct scanned_message *m)
-{
-    ((struct scanning *)req->data)->rest =
-        (struct scan_cursor){m->ref.partition, m->ref.offset, m->ref.offset + 1};
-}
-
-static void after_range(struct scanning *s)
-{
-    if (!step_reached_its_end(s)) {
-        s->rest.offset = s->req.count > 0 ? s->rest.offset : s->req.cursor.offset;
-        s->rest.end_offset = s->req.cursor.end_offset;
-    }
-    leave_finished_partition(s);
-    scan_backward(s);
-}
-
-static void on_window_message(struct inspect_req *req, const struct scanned_message *m)
-{
-    struct scanning *s = req->data;
-    if (s->window_bytes < RESPONSE_BYTES) {
-        json_array_append_new(s->window_messages, describe_with_holder(s, m));
-        s->window_bytes += value_record_bytes(&m->record);
-    }
-}
-
-static void take_window(struct scanning *s)
-{
-    size_t left = json_array_size(s->window_messages);
-    for (; left > 0 && s->count < s->limit; s->count++)
-        json_array_append(s->messages, json_array_get(s->window_messages, --left));
-    s->bytes += s->window_bytes;
-    s->rest.end_offset = left > 0 ? row_integer(json_array_get(s->window_messages, left), "offset")
-                                  : s->scan.cursor.offset - s->req.skipped_before;
-    leave_finished_partition(s);
-}
-
-/* A window that exceeds one step lacks its newest messages, so a smaller one replaces it. */
-static void after_window(struct scanning *s)
-{
-    int64_t size = s->scan.cursor.end_offset - s->scan.cursor.offset;
-    if (step_reached_its_end(s) && json_array_size(s->window_messages) == s->req.count) {
-        take_window(s);
-        s->window = s->req.count == 0 ? size * WINDOW_GROWTH : size + 1;
-    } else {
-        s->window = MAX(size / WINDOW_GROWTH, 1);
-    }
-    json_array_clear(s->window_messages);
-    s->window_bytes = 0;
-    scan_backward(s);
-}
-
-static void scan_backward(struct scanning *s)
-{
-    struct scan_cursor c = s->rest;
-    if (is_finished(s)) {
-        respond(s);
-    } else if (c.offset >= c.end_offset) {
-        s->scan.each = on_oldest_message;
-        s->window = (int64_t)s->limit;
-        step(s, c, 1, after_range);
-    } else {
-        s->scan.each = on_window_message;
-        c.offset = MAX(c.offset, c.end_offset - s->window);
-        step(s, c, API_PAGE_MAX, after_window);
-    }
-}
-
 /* ---- the messages that the client has listed, with one step for each ---- */
 
 static void scan_listed(struct scanning *s)
@@ -269,6 +163,11 @@ static void scan_listed(struct scanning *s)
 }
 
 /* ---- the operations ---- */
+
+static void scan_by_time(struct scanning *s)
+{
+    browse_by_time(s->call, s->queue_id, &s->scan, strcmp(api_string(s->call, "order", ""), "newest") == 0);
+}
 
 static void on_target_found(struct definition_req *req, int status)
 {
@@ -321,7 +220,8 @@ static void start_scan(struct scanning *s, enum acl_operation right)
     if (selector == NULL) /* The call has ended, which has freed `s`. */
         return;
     s->scan.selector = selector;
-    if (!parse_cursor(api_string(call, "cursor", "0-0-0-0"), &s->rest, &s->scan.horizon))
+    if (s->start != scan_by_time &&
+        !parse_cursor(api_string(call, "cursor", "0-0-0-0"), &s->rest, &s->scan.horizon))
         api_fail(call, ERR_INVALID_ARGUMENT, "cursor must come from an earlier response");
     else if (listed > 0 && (api_string(call, "cursor", NULL) != NULL ||
                             api_integer(call, "limit", API_PAGE_MAX) < (int64_t)listed))
@@ -344,12 +244,10 @@ static void browse(struct api_call *call)
     struct scanning *s = create_scan(call, SCAN_LIST);
     const char *order = api_string(call, "order", "oldest");
     s->messages = api_keep(call, json_array());
-    if (strcmp(order, "newest") == 0) {
-        s->start = offset != NULL ? scan_listed : scan_backward;
-        s->window = (int64_t)s->limit;
-        s->window_messages = api_keep(call, json_array());
-    } else if (strcmp(order, "oldest") != 0) {
-        api_fail(call, ERR_INVALID_ARGUMENT, "order must be newest or oldest");
+    if (strcmp(order, "newest") == 0 || strcmp(order, "oldest") == 0) {
+        s->start = offset != NULL ? scan_listed : scan_by_time;
+    } else if (strcmp(order, "partition") != 0) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "order must be newest, oldest or partition");
         return;
     }
     start_scan(s, ACL_READ);
@@ -397,15 +295,17 @@ static const struct field browse_parameters[] = {
     VHOST_PARAMETER,
     SELECTION_FIELDS,
     TEXT_SEARCH_FIELD,
-    CURSOR_PARAMETER,
+    STRING("cursor", OPTIONAL, "The cursor of the previous response. Repeat the other fields."),
     LIMIT_PARAMETER,
     INTEGER_IN("partition", OPTIONAL, 0, INT32_MAX, "With offset, selects one message."),
     INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX - 1, "That message's position in the partition."),
-    STRING("order", OPTIONAL, "oldest or newest, within each partition. The default is oldest."),
+    STRING("order", OPTIONAL,
+           "oldest (the default) or newest, by time over all partitions, with a cursor of about 15 bytes "
+           "per partition. partition lists one after the other, with a short cursor."),
     {0},
 };
 static const struct field browsed_fields[] = {
-    OBJECT("messages", REQUIRED | LIST, message_fields, "The messages, one partition after the other."),
+    OBJECT("messages", REQUIRED | LIST, message_fields, "There may be few or none although more follow."),
     SEARCH_WARNING_FIELD,
     CURSOR_FIELD,
     {0}};

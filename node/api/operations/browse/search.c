@@ -1,18 +1,12 @@
-/* Searches a topic: a k-way merge of its partitions by timestamp
- * (docs/decisions/0086-http-clients-keep-the-state.md).
- *
- * Each partition is a *source*, whose *rank* is the time of its next record. In each round, the leaders
- * perform a step (service/data/search.h) for the sources with the lowest ranks. The merge then takes matches
- * until the lowest rank belongs to a source that has none left. Ranks decide only the order. The positions
- * alone ensure that each record appears once, whatever timestamps the producers have set. */
+/* Searches a topic by merging its partitions (merge.h). In each round, the leaders perform a step
+ * (service/data/search.h) for the sources with the lowest ranks. */
 #include "node/service/data/search.h"
 #include "node/api/gather.h"
+#include "node/api/operations/browse/merge.h"
 #include "node/api/operations/topics.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
-#include "proto/security/base64.h"
 #include "proto/util/memory.h"
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -26,7 +20,6 @@ enum {
     ROUND_SOURCES = 32,
     SKIPPED_SHOWN_MAX = 100,
 };
-#define RANK_UNKNOWN INT64_MIN
 
 static bool is_newest_first(const struct api_call *call)
 {
@@ -117,168 +110,21 @@ static void search_partitions(struct api_call *call)
     start_step(s);
 }
 
-/* ---- sources ---- */
-
-struct source {
-    enum { SOURCE_COMPLETE, SOURCE_OPEN, SOURCE_SKIPPED } state;
-    int64_t position, window, step_rank; /* The values after the last step. */
-    json_t *matches;                     /* The call keeps them. */
-    size_t taken;
-    const json_t *next; /* The first match that is not taken, or NULL. */
-    int64_t rank;       /* The rank of `next`, or else `step_rank`. */
-};
+/* ---- on the client's node ---- */
 
 struct search {
     struct api_call *call;
-    bool is_backward;
-    uint32_t tag;           /* Ties a cursor to the topic and the order. */
-    struct source *sources; /* Indexed by partition. */
-    uint32_t source_count;
-    struct source **active; /* The sources that are open or have a match, sorted before each use. */
-    size_t active_count;
-    json_t *records, *skipped;
+    struct merge merge; /* Its sources are indexed by partition. */
+    json_t *skipped;
     json_t *warning; /* May be NULL. The call keeps it. */
-    size_t wanted;
     int64_t scanned, bytes;
     unsigned rounds;
     uint64_t deadline_ms;
 };
 
-static int64_t rank_of(const struct search *s, const json_t *object)
-{
-    int64_t time_ms = MAX(row_integer(object, "timestamp_ms"), 0);
-    return s->is_backward ? -time_ms : time_ms;
-}
-
-static void update_rank(const struct search *s, struct source *source)
-{
-    source->next = json_array_get(source->matches, source->taken);
-    source->rank = source->next != NULL ? rank_of(s, source->next) : source->step_rank;
-}
-
-static bool is_active(const struct source *source)
-{
-    return source->state == SOURCE_OPEN || source->next != NULL;
-}
-
-static int compare_sources(const void *a, const void *b)
-{
-    const struct source *x = *(struct source *const *)a, *y = *(struct source *const *)b;
-    if (x->rank != y->rank)
-        return x->rank < y->rank ? -1 : 1;
-    if ((x->next != NULL) != (y->next != NULL))
-        return x->next != NULL ? -1 : 1;
-    return (x > y) - (x < y);
-}
-
-static void sort_sources(struct search *s)
-{
-    s->active_count = 0;
-    for (uint32_t i = 0; i < s->source_count; i++)
-        if (is_active(&s->sources[i]))
-            s->active[s->active_count++] = &s->sources[i];
-    qsort(s->active, s->active_count, sizeof(*s->active), compare_sources);
-}
-
-/* ---- cursors: the tag, and then four varints for each unfinished source, in base64 that is safe in URLs
- * ---- */
-
-#define BASE64_SIGNS "+/="
-#define URL_SIGNS    "-_."
-
-static void replace_signs(char *text, const char *from, const char *to)
-{
-    for (; (text = strpbrk(text, from)) != NULL; text++)
-        *text = to[strchr(from, *text) - from];
-}
-
-static void put_varint(struct bytes *out, int64_t value)
-{
-    varint_store(bytes_extend(out, varint_size(value)), value);
-}
-
-/* A rank is stored as its difference in bits from the previous one, which is small. */
-static json_t *encode_cursor(const struct search *s)
-{
-    struct bytes out;
-    int64_t rank = 0;
-    bytes_init(&out);
-    bytes_put_u32(&out, s->tag);
-    for (uint32_t i = 0; i < s->source_count; i++) {
-        const struct source *source = &s->sources[i];
-        if (source->state == SOURCE_COMPLETE && source->next == NULL)
-            continue;
-        put_varint(&out, i);
-        put_varint(&out, source->next != NULL ? row_integer(source->next, "offset") + s->is_backward
-                                              : source->position);
-        put_varint(&out, source->window); /* A request may have time only to shrink it. */
-        put_varint(&out, source->rank ^ rank);
-        rank = source->rank;
-    }
-    char *text = api_allocate(s->call, BASE64_TEXT_SIZE(out.size));
-    base64_encode(out.data, out.size, text);
-    bytes_close(&out);
-    replace_signs(text, BASE64_SIGNS, URL_SIGNS);
-    return json_string(text);
-}
-
-static void open_source(struct search *s, int64_t partition, int64_t position, int64_t window, int64_t rank)
-{
-    s->sources[partition] = (struct source){SOURCE_OPEN, position, window, .step_rank = rank, .rank = rank};
-}
-
-static bool decode_cursor(struct search *s, const char *cursor)
-{
-    struct reader r;
-    size_t length = strlen(cursor);
-    char *text = memcpy(api_allocate(s->call, length + 1), cursor, length);
-    void *data = api_allocate(s->call, length);
-    replace_signs(text, URL_SIGNS, BASE64_SIGNS);
-    ssize_t size = base64_decode(text, length, data, length);
-    reader_init(&r, data, (size_t)MAX(size, 0));
-    if (reader_u32(&r) != s->tag)
-        return false;
-    for (int64_t rank = 0; !r.failed && reader_left(&r) > 0;) {
-        int64_t partition = reader_varint(&r), position = reader_varint(&r), window = reader_varint(&r);
-        rank ^= reader_varint(&r);
-        if (partition < 0 || partition >= s->source_count || position < SEARCH_UNSTARTED || window < 0)
-            return false;
-        open_source(s, partition, position, window, rank);
-    }
-    return !r.failed;
-}
-
-/* ---- merging ---- */
-
-/* Returns the source with the lowest rank among the first `count`, or NULL. */
-static struct source *find_lowest(const struct search *s, size_t count)
-{
-    struct source *lowest = NULL;
-    for (size_t i = 0; i < count; i++)
-        if (is_active(s->active[i]) && (lowest == NULL || compare_sources(&s->active[i], &lowest) < 0))
-            lowest = s->active[i];
-    return lowest;
-}
-
-static void take_matches(struct search *s)
-{
-    struct source *source;
-    size_t count = 0;
-    sort_sources(s);
-    /* The first source without a match blocks all later ones. */
-    while (count < s->active_count && s->active[count++]->next != NULL)
-        ;
-    for (; s->wanted > 0 && (source = find_lowest(s, count)) != NULL && source->next != NULL; s->wanted--) {
-        json_t *record = json_array_get(source->matches, source->taken++);
-        row_set_integer(record, "partition", source - s->sources);
-        json_array_append(s->records, record);
-        update_rank(s, source);
-    }
-}
-
 static void apply_step(struct search *s, json_t *row)
 {
-    struct source *source = &s->sources[row_partition(row)];
+    struct merge_source *source = &s->merge.sources[row_partition(row)];
     json_t *error = json_object_get(row, "error"), *matches = json_object_get(row, "records");
     if (error != NULL) {
         source->state = SOURCE_SKIPPED;
@@ -289,11 +135,9 @@ static void apply_step(struct search *s, json_t *row)
         source->state = json_is_true(json_object_get(row, "complete")) ? SOURCE_COMPLETE : SOURCE_OPEN;
         source->position = row_integer(row, "position");
         source->window = row_integer(row, "window");
-        if (json_object_get(row, "timestamp_ms") != NULL)
-            source->step_rank = rank_of(s, row);
-        source->matches = json_array_size(matches) > 0 ? api_keep(s->call, json_incref(matches)) : NULL;
-        source->taken = 0;
-        update_rank(s, source);
+        for (size_t i = 0; i < json_array_size(matches); i++)
+            row_set_integer(json_array_get(matches, i), "partition", row_partition(row));
+        merge_add_matches(&s->merge, source, matches, row);
         if (s->warning == NULL && json_object_get(row, "warning") != NULL)
             s->warning = api_keep(s->call, json_incref(json_object_get(row, "warning")));
         s->scanned += row_integer(row, "scanned");
@@ -304,11 +148,11 @@ static void apply_step(struct search *s, json_t *row)
 static void respond(struct search *s)
 {
     /* The next request passes the matches that were not taken again. */
-    for (size_t i = 0; i < s->active_count; i++)
-        s->scanned -= (int64_t)(json_array_size(s->active[i]->matches) - s->active[i]->taken);
+    for (size_t i = 0; i < s->merge.active_count; i++)
+        s->scanned -= (int64_t)(json_array_size(s->merge.active[i]->matches) - s->merge.active[i]->taken);
     api_respond(s->call,
-                json_pack("{sO sI so* sO* sO*}", "records", s->records, "scanned", (json_int_t)s->scanned,
-                          "cursor", s->active_count > 0 ? encode_cursor(s) : NULL, "skipped",
+                json_pack("{sO sI so* sO* sO*}", "records", s->merge.page, "scanned", (json_int_t)s->scanned,
+                          "cursor", merge_encode_cursor(&s->merge), "skipped",
                           json_array_size(s->skipped) > 0 ? s->skipped : NULL, "warning", s->warning));
 }
 
@@ -326,7 +170,7 @@ static void on_round(struct api_call *call, json_t *rows)
             apply_step(s, row);
     }
     json_decref(rows);
-    take_matches(s);
+    merge_take(&s->merge);
     /* An exceeded quota ends the request, but the client keeps any progress that it has paid for. */
     if (overload != NULL)
         s->deadline_ms = 0;
@@ -336,9 +180,9 @@ static void on_round(struct api_call *call, json_t *rows)
         start_round(s);
 }
 
-static void add_step(const struct search *s, const struct source *source, size_t limit, json_t *rows)
+static void add_step(const struct search *s, const struct merge_source *source, size_t limit, json_t *rows)
 {
-    json_t *row = row_create(api_string(s->call, "topic", NULL), (uint32_t)(source - s->sources));
+    json_t *row = row_create(api_string(s->call, "topic", NULL), (uint32_t)(source - s->merge.sources));
     row_set_integer(row, "position", source->position);
     row_set_integer(row, "window", source->window);
     row_set_integer(row, "limit", (int64_t)limit);
@@ -348,26 +192,28 @@ static void add_step(const struct search *s, const struct source *source, size_t
 static json_t *plan_round(const struct search *s)
 {
     json_t *rows = json_array();
-    size_t unranked = 0, count = MIN(s->active_count, ROUND_SOURCES);
-    while (unranked < MIN(s->active_count, SCHEMA_ITEMS_MAX) && s->active[unranked]->rank == RANK_UNKNOWN)
+    size_t unranked = 0, count = MIN(s->merge.active_count, ROUND_SOURCES);
+    while (unranked < MIN(s->merge.active_count, SCHEMA_ITEMS_MAX) &&
+           s->merge.active[unranked]->rank == MERGE_RANK_UNKNOWN)
         unranked++;
     /* Few of many partitions contribute to a page, so their first step only finds their ranks. */
     if (unranked > ROUND_SOURCES) {
         for (size_t i = 0; i < unranked; i++)
-            add_step(s, s->active[i], 0, rows);
+            add_step(s, s->merge.active[i], 0, rows);
         return rows;
     }
     for (size_t i = 0; i < count; i++)
-        if (s->active[i]->next == NULL)
-            add_step(s, s->active[i], i == 0 ? s->wanted : s->wanted / count + 1, rows);
+        if (s->merge.active[i]->next == NULL)
+            add_step(s, s->merge.active[i], i == 0 ? s->merge.wanted : s->merge.wanted / count + 1, rows);
     return rows;
 }
 
 static void start_round(struct search *s)
 {
-    sort_sources(s);
-    if (s->active_count == 0 || s->wanted == 0 || s->bytes >= REQUEST_BYTES || s->rounds++ == ROUNDS_MAX ||
-        env_now_ms(s->call->service->env) >= s->deadline_ms || api_is_canceled(s->call))
+    merge_sort(&s->merge);
+    if (s->merge.active_count == 0 || s->merge.wanted == 0 || s->bytes >= REQUEST_BYTES ||
+        s->rounds++ == ROUNDS_MAX || env_now_ms(s->call->service->env) >= s->deadline_ms ||
+        api_is_canceled(s->call))
         respond(s);
     else
         gather_rows(s->call, search_leader_operations, plan_round(s), on_round);
@@ -378,17 +224,17 @@ static const char *open_sources(struct search *s)
 {
     const char *cursor = api_string(s->call, "cursor", NULL);
     int64_t partition = api_integer(s->call, "partition", -1), offset = api_integer(s->call, "offset", -1);
-    if (!s->is_backward && strcmp(api_string(s->call, "order", ""), "oldest") != 0)
+    if (!s->merge.is_backward && strcmp(api_string(s->call, "order", ""), "oldest") != 0)
         return "order must be newest or oldest";
     if (offset >= 0 && api_integer(s->call, "time_ms", -1) >= 0)
         return "give only one of offset and time_ms";
     if (cursor != NULL)
-        return decode_cursor(s, cursor)
+        return merge_decode_cursor(&s->merge, cursor)
                    ? NULL
                    : "cursor must come from an earlier response for this topic and order";
-    for (uint32_t i = 0; i < s->source_count; i++)
+    for (uint32_t i = 0; i < s->merge.source_count; i++)
         if (partition < 0 || partition == i)
-            open_source(s, i, offset >= 0 ? offset + s->is_backward : SEARCH_UNSTARTED, 0, RANK_UNKNOWN);
+            merge_open_source(&s->merge, i, offset >= 0 ? offset + s->merge.is_backward : SEARCH_UNSTARTED);
     return NULL;
 }
 
@@ -400,15 +246,12 @@ static void search_topic(struct api_call *call)
         return;
     struct search *s = call->state = api_allocate(call, sizeof(*s));
     *s = (struct search){.call = call,
-                         .is_backward = is_newest_first(call),
-                         .tag = load_be32(topic->id) ^ is_newest_first(call),
-                         .sources = api_allocate(call, topic->partition_count * sizeof(*s->sources)),
-                         .source_count = topic->partition_count,
-                         .active = api_allocate(call, topic->partition_count * sizeof(*s->active)),
-                         .records = api_keep(call, json_array()),
+                         .merge = {call, .is_backward = is_newest_first(call), .tag = load_be32(topic->id),
+                                   .source_count = topic->partition_count,
+                                   .wanted = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT)},
                          .skipped = api_keep(call, json_array()),
-                         .wanted = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT),
                          .deadline_ms = env_now_ms(call->service->env) + REQUEST_MS};
+    merge_init(&s->merge);
     const char *reason = open_sources(s);
     if (reason != NULL)
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
