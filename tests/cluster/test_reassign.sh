@@ -142,7 +142,7 @@ prints '"ready": ?0.*"delayed": ?1' queue describe jobs --json
 
 # ---- the other commands ----
 
-prints '^PARTITION LEADER REPLICAS PLACEMENT 0 [123] 1,2,3,[456],[456] pinned $' topic alter plain --replicas 5
+prints '^PARTITION LEADER NODE REPLICA NODES PLACEMENT 0 [123] 1,2,3,[456],[456] pinned $' topic alter plain --replicas 5
 prints 'plain 1 5 0' topic list
 prints '"replicas": ?\[[1-6]\]' queue alter jobs --replicas 1 --json
 rejects 'with 6 nodes, 1 to 6 are possible' topic alter plain --replicas 7

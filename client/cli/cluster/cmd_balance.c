@@ -37,8 +37,8 @@ static void rate_cell(struct cli_table *table, const json_t *move)
 
 static const struct cli_column move_columns[] = {
     {"PARTITION", .cell = name_cell},
-    {"FROM", .path = "from"},
-    {"TO", .path = "to"},
+    {"FROM NODES", .path = "from"},
+    {"TO NODES", .path = "to"},
     {"REASON", .path = "reason"},
     {"COPIED", .path = "copied_bytes", .format = COLUMN_BYTES},
     {"TOTAL", .format = COLUMN_BYTES, .cell = total_cell},
@@ -50,8 +50,8 @@ static const struct cli_column move_columns[] = {
 
 static const struct cli_column plan_columns[] = {
     {"PARTITION", .cell = name_cell},
-    {"FROM", .path = "from"},
-    {"TO", .path = "to"},
+    {"FROM NODES", .path = "from"},
+    {"TO NODES", .path = "to"},
     {"REASON", .path = "reason"},
     {"TOTAL", .path = "total_bytes", .format = COLUMN_BYTES},
     {0},

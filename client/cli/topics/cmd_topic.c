@@ -278,11 +278,11 @@ static void print_partitions(const json_t *rows)
     }
     const struct cli_column columns[] = {
         {"PARTITION", "partition", .format = COLUMN_NUMBER},
-        {"LEADER", .format = COLUMN_NUMBER, .cell = leader_cell},
+        {"LEADER NODE", .format = COLUMN_NUMBER, .cell = leader_cell},
         {"EPOCH", "leader_epoch", .format = COLUMN_NUMBER},
-        {"REPLICAS", .path = "replicas"},
+        {"REPLICA NODES", .path = "replicas"},
         {"CORES", .cell = has_cores ? cores_cell : empty_cell},
-        {"IN SYNC", .cell = in_sync_cell},
+        {"IN-SYNC NODES", .cell = in_sync_cell},
         {"START", "start_offset", .format = COLUMN_NUMBER},
         {"HIGH WATERMARK", "end_offset", .format = COLUMN_NUMBER},
         {"SIZE", "size_bytes", .format = COLUMN_BYTES},

@@ -183,8 +183,8 @@ int cli_placed_end(const struct cli_command *command, struct cli_placed *placed,
 {
     static const struct cli_column columns[] = {
         {"PARTITION", .path = "partition", .format = COLUMN_NUMBER},
-        {"LEADER", .format = COLUMN_NUMBER, .cell = leader_cell},
-        {"REPLICAS", .path = "replicas"},
+        {"LEADER NODE", .format = COLUMN_NUMBER, .cell = leader_cell},
+        {"REPLICA NODES", .path = "replicas"},
         {"PLACEMENT", .cell = cli_placement_cell},
         {0},
     };
