@@ -29,25 +29,34 @@ import { Topic, Topics } from './pages/topics.js';
 import { Trace } from './pages/trace.js';
 
 // `index` is the page at #/ID, and `item` the page at #/ID/NAME.
-const SECTIONS = Object.freeze([
-  { id: '', title: 'Overview', index: Overview },
-  { id: 'topics', title: 'Topics', index: Topics, item: Topic },
-  { id: 'groups', title: 'Consumer groups', index: Groups, item: Group },
-  { id: 'queues', title: 'Queues', index: Queues, item: Queue },
-  { id: 'exchanges', title: 'Exchanges', index: Exchanges, item: Exchange },
-  { id: 'policies', title: 'Policies', index: Policies, item: Policy },
-  { id: 'schemas', title: 'Schemas', index: Schemas, item: Subject },
-  { id: 'flows', title: 'Flows', index: Flows },
-  { id: 'trace', title: 'Trace', index: Trace, item: Trace },
-  { id: 'nodes', title: 'Nodes', index: Nodes, item: NodePage },
-  { id: 'connections', title: 'Connections', index: Connections },
-  { id: 'limits', title: 'Limits', index: Limits },
-  { id: 'definitions', title: 'Definitions', index: Definitions },
-  { id: 'backup', title: 'Backup', index: Backup },
-  { id: 'losses', title: 'Losses', index: Losses },
-  { id: 'access', title: 'Access', index: Access, item: Role },
-  { id: 'docs', title: 'Manual', index: Docs, item: Docs },
-]);
+const MENU = Object.freeze({
+  Observe: [
+    { id: '', title: 'Overview', index: Overview },
+    { id: 'flows', title: 'Flows', index: Flows },
+    { id: 'trace', title: 'Trace', index: Trace, item: Trace },
+  ],
+  Messaging: [
+    { id: 'topics', title: 'Topics', index: Topics, item: Topic },
+    { id: 'groups', title: 'Consumer groups', index: Groups, item: Group },
+    { id: 'queues', title: 'Queues', index: Queues, item: Queue },
+    { id: 'exchanges', title: 'Exchanges', index: Exchanges, item: Exchange },
+  ],
+  Cluster: [
+    { id: 'nodes', title: 'Nodes', index: Nodes, item: NodePage },
+    { id: 'connections', title: 'Connections', index: Connections },
+    { id: 'limits', title: 'Limits', index: Limits },
+    { id: 'backup', title: 'Backup', index: Backup },
+    { id: 'losses', title: 'Losses', index: Losses },
+  ],
+  Configure: [
+    { id: 'policies', title: 'Policies', index: Policies, item: Policy },
+    { id: 'schemas', title: 'Schemas', index: Schemas, item: Subject },
+    { id: 'definitions', title: 'Definitions', index: Definitions },
+    { id: 'access', title: 'Access', index: Access, item: Role },
+  ],
+});
+const MANUAL = { id: 'docs', title: 'Manual', index: Docs, item: Docs };
+const SECTIONS = [...Object.values(MENU).flat(), MANUAL];
 
 const notFound = () => emptyState('There is no such page', 'Check the address, or choose a page from the menu.');
 
@@ -65,6 +74,7 @@ const Shell = component(() => {
     scrollTo(0, 0);
   });
 
+  const menuItem = s => html`<a href=${link(s.id)} aria-current=${s === section() && 'page'}>${icon(s.id || 'overview')}${s.title}</a>`;
   const page = () => (section()?.[route.name ? 'item' : 'index'] ?? notFound)({ key: pageKey(), name: route.name || undefined });
   return () => html`
     <div class="shell">
@@ -75,9 +85,13 @@ const Shell = component(() => {
           <button class="menu" aria-label="Menu" aria-expanded=${String(isMenuOpen)} onclick=${() => { isMenuOpen = !isMenuOpen; }}>${icon('menu')}</button>
         </div>
         <nav aria-label="Pages">
-          ${SECTIONS.map(s => html`<a href=${link(s.id)} aria-current=${s === section() && 'page'}>${icon(s.id || 'overview')}${s.title}</a>`)}
-          <button onclick=${toggleTheme}>${icon('theme')}${theme.name === 'dark' ? 'Light' : 'Dark'} theme</button>
-          ${me.data && session.user && html`<button onclick=${logOut} title=${`Roles: ${me.data.roles.join(', ') || 'none'}`}>${icon('exit')}Log out ${me.data.user}</button>`}
+          ${Object.entries(MENU).map(([title, sections]) => html`
+            <div role="group" aria-label=${title}><span aria-hidden="true">${title}</span>${sections.map(menuItem)}</div>`)}
+          <div>
+            ${menuItem(MANUAL)}
+            <button onclick=${toggleTheme}>${icon('theme')}${theme.name === 'dark' ? 'Light' : 'Dark'} theme</button>
+            ${me.data && session.user && html`<button onclick=${logOut} title=${`Roles: ${me.data.roles.join(', ') || 'none'}`}>${icon('exit')}Log out ${me.data.user}</button>`}
+          </div>
         </nav>
       </aside>
       <main ref=${node => { main = node; }} tabindex="-1" class="stack">

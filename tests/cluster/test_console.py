@@ -594,7 +594,7 @@ def check_selectors_and_subscriptions(c, tab, api):
         assert b"receipt-id:r\n" in replies
         tab.open("queues")
         expect(tab.row("amq.gen-")).to_contain_text("exclusive")
-        expect(tab.row("amq.gen-")).not_to_contain_text("unavailable")
+        expect(tab.row("amq.gen-")).not_to_contain_text("unknown")
         tab.row("amq.gen-").get_by_role("link").click()
         tab.shows("exclusive to one connection")
         tab.open("queues/paint?tab=consumers")
@@ -667,7 +667,8 @@ def check_backlogs_and_dead_letters(c, tab, api):
     tab.shows("job-failed.dead")
     expect(tab.main).not_to_contain_text("no consumer")
     tab.open("queues?search=job-")
-    expect(tab.main.locator("td.name")).to_have_text(["job-failed", "job-idle no consumer", "job-lost.dead"])
+    expect(tab.main.locator("td.name")).to_have_text(["job-failed", "job-idle", "job-lost.dead"])
+    expect(tab.row("job-idle")).to_contain_text("no consumer")
     assert api("GET", "/queues?search=job-&fold=true&limit=1")["total"] == 3
     tab.open("flows?search=job-")
     expect(tab.main.locator(".flows a")).to_contain_text(["job-failed", re.compile(r"no consumer\s+job-idle"), "1 dead letter"])

@@ -4,7 +4,7 @@ import { color, theme } from '../core/theme.js';
 import { component, html, onRemove, watch } from '../core/view.js';
 
 const GAP_MS = 20000; // Samples that are further apart are not connected.
-const LINE_COLORS = ['accent', 'second', 'warn'];
+const LINE_COLORS = ['accent', 'second', 'third'];
 
 function axes({ samples, spanMs, format }) {
   const max = samples.at(-1)?.time_ms ?? Date.now(), min = max - spanMs, step = spanMs / 5;

@@ -2,10 +2,10 @@
 import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
-import { inVhost, link, PAGE_SIZE, route } from '../core/route.js';
+import { inVhost, link, page, route } from '../core/route.js';
 import { component, html } from '../core/view.js';
 import { ask } from './dialog.js';
-import { dataTable, emptyState, whenLoaded } from './widgets.js';
+import { dataTable, emptyState, numberCell, whenLoaded } from './widgets.js';
 
 export const askToClose = ({ id, peer }) => ask({
   title: `Close the connection from ${peer}?`, action: 'Close connection', danger: true,
@@ -47,20 +47,21 @@ const consumerCells = row => html`
   <td>${row.user ?? '–'}</td>
   <td>${row.protocol && html`<span class="badge">${row.protocol}</span>`}${row.kind === 'get' && html`<span class="badge">get</span>`}</td>
   <td class="mono">${row.peer ?? '–'}</td>
-  ${['node', 'prefetch', 'unacknowledged'].map(member => html`<td class="number">${fmt.count(row[member])}</td>`)}
-  <td class="number">${row.message ? html`
+  <td>${row.node ? `Node ${row.node}` : '–'}</td>
+  ${['prefetch', 'unacknowledged'].map(member => numberCell(row[member]))}
+  <td class="number" data-value=${row.oldest_age_ms}>${row.message ? html`
     <a href=${link('queues', route.name, row.message)} title="Show the message">${fmt.duration(row.oldest_age_ms)}</a>` : '–'}</td>
   <td class="number">${closeButton(row, 'Close')}</td>`;
 
 export const ConsumerTable = component(props => {
-  const consumers = resource(() => inVhost(`${props.url}/consumers`, { skip: route.query.skip, limit: PAGE_SIZE }), { everyMs: 2000 });
+  const consumers = resource(() => inVhost(`${props.url}/consumers`, { ...page(), search: '' }), { everyMs: 2000 });
   return () => whenLoaded(consumers, ({ items, total, counted, truncated, missing_nodes: missing }) => html`
-    ${missing.length > 0 && html`<p class="note warn">The clients of the nodes that did not respond are unknown: ${missing.join(', ')}.</p>`}
+    ${missing.length > 0 && html`<p class="note warn">The clients of ${fmt.nodes(missing)} are unknown, because there was no response.</p>`}
     ${!counted && html`<p class="note warn">The messages are unknown, because a leader did not respond or the queue is exclusive.</p>`}
     ${truncated && html`<p class="note warn">There are too many holders to list and count all of them.</p>`}
     ${items.some(row => row.hidden) && html`<p class="note info">To see the clients of other users, you need the right to describe the cluster.</p>`}
     ${dataTable({
-      columns: 'Client, User, Protocol, Address, #Node, #Prefetch, #Unacknowledged, #Oldest, Actions', total, cells: consumerCells,
+      columns: 'Client, User, Protocol, Address, Node, #Prefetch, #Unacknowledged, #Oldest, Actions', total, cells: consumerCells,
       rows: items.map((row, id) => ({ ...row, id })), // A consumer tag is not unique.
       empty: counted && !missing.length && emptyState('No consumers', 'Clients of every protocol appear here while they wait for messages or hold some.'),
     })}`);

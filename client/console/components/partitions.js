@@ -5,14 +5,14 @@ import { resource } from '../core/resource.js';
 import { page } from '../core/route.js';
 import { component, html } from '../core/view.js';
 import { ask } from './dialog.js';
-import { dataTable, whenLoaded } from './widgets.js';
+import { dataTable, numberCell, whenLoaded } from './widgets.js';
 
 const replicaBadges = row => [...new Set([...row.replicas, ...row.adding])].map(id => {
   const core = row.cores?.[row.replicas.indexOf(id)];
-  const badge = (tone, text) => html`<span class="badge ${tone}" title=${core !== undefined && `Core ${core}`}>${text}</span>`;
-  if (row.adding.includes(id)) return badge('info', `${id} being added`);
-  if (row.removing.includes(id)) return badge('info', `${id} being removed`);
-  return row.in_sync.includes(id) ? badge('good', id) : badge('warn', `${id} out of sync`);
+  const badge = (tone, text) => html`<span class="badge ${tone}" title=${core !== undefined && `Core ${core}`}>Node ${id}${text}</span>`;
+  if (row.adding.includes(id)) return badge('info', ', being added');
+  if (row.removing.includes(id)) return badge('info', ', being removed');
+  return row.in_sync.includes(id) ? badge('good') : badge('warn', ', out of sync');
 });
 
 function actions(owner, { partition, replicas, pinned, adding, removing }) {
@@ -42,19 +42,19 @@ export const PartitionTable = component(props => {
   const figures = () => (hasRemote() ? '#Start, #End, #Local size, #Local start, #Remote size, #Upload backlog, ' : '#Start, #End, #Size, ');
   return () => whenLoaded(placement, data => dataTable({
     columns: `Partition, Leader, Replicas, ${props.owner.topic ? figures() : ''}Actions`, total: data.total,
-    rows: data.items.map(row => ({ ...offsets.data?.items.find(o => o.partition === row.partition), ...row })),
+    rows: data.items.map(row => ({ id: row.partition, ...offsets.data?.items.find(o => o.partition === row.partition), ...row })),
     cells: row => html`
       <td>${row.partition}</td>
       <td>${row.leader ? `Node ${row.leader}` : html`<span class="badge bad">no leader</span>`}</td>
       <td>${replicaBadges(row)}</td>
       ${props.owner.topic && html`
-        <td class="number">${fmt.count(row.start_offset)}</td>
-        <td class="number">${fmt.count(row.end_offset)}</td>
-        <td class="number">${fmt.bytes(row.size_bytes)}</td>`}
+        ${numberCell(row.start_offset)}
+        ${numberCell(row.end_offset)}
+        ${numberCell(row.size_bytes, fmt.bytes)}`}
       ${hasRemote() && html`
-        <td class="number">${fmt.count(row.local_start_offset)}</td>
-        <td class="number">${fmt.bytes(row.remote_bytes)}</td>
-        <td class="number">${fmt.bytes(row.upload_backlog_bytes)}</td>`}
+        ${numberCell(row.local_start_offset)}
+        ${numberCell(row.remote_bytes, fmt.bytes)}
+        ${numberCell(row.upload_backlog_bytes, fmt.bytes)}`}
       <td class="number">${actions(props.owner, row)}</td>`,
   }));
 });

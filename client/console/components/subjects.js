@@ -6,7 +6,7 @@ import { page, route, setQuery } from '../core/route.js';
 import { component, html } from '../core/view.js';
 import { ask } from './dialog.js';
 import { MessageDetail } from './messages.js';
-import { dataTable, emptyState, SearchBox, whenLoaded } from './widgets.js';
+import { dataTable, emptyState, numberCell, SearchBox, whenLoaded } from './widgets.js';
 
 export const isStream = settings => Boolean(settings?.subjects);
 
@@ -50,7 +50,7 @@ export const SubjectTable = component(({ url }) => {
   const subjects = resource(address, { everyMs: 5000 });
   const cells = ({ name, records }) => html`
     <td class="name mono">${name}</td>
-    <td class="number">${fmt.count(records)}</td>
+    ${numberCell(records)}
     <td><div class="actions end">
       <button onclick=${() => setQuery({ subject: name })}>Last record</button>
       <button class="danger" onclick=${() => askToPurge(url, name)}>Purge</button>

@@ -21,7 +21,7 @@ export function totalsTable(queue) {
     ${difference !== 0 && html`<p class="note warn">The totals differ by ${fmt.plural(Math.abs(difference), 'message')}. Please report this as a bug.</p>`}
     ${queue.totals_estimated && html`<p class="note info">Records were removed before the queue had read them, so what came in and what was removed are estimates.</p>`}
     ${dataTable({
-      columns: 'Since the queue’s creation, #Messages', rows,
+      columns: 'Since the queue’s creation, #Messages', rows, keepsOrder: true,
       cells: row => html`<td>${styled(row, row.name)}</td><td class="number">${styled(row, `${row.prefix || ''}${fmt.count(row.count)}`)}</td>`,
     })}`;
 }

@@ -2,7 +2,7 @@
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { link, PAGE_SIZE, route, setQuery } from '../core/route.js';
-import { component, html, onRemove, watch } from '../core/view.js';
+import { component, elementsOf, html, onRemove, textOf, watch } from '../core/view.js';
 
 const ICONS = {
   overview: 'M3 12h4l3-8 4 16 3-8h4',
@@ -24,17 +24,22 @@ const ICONS = {
   docs: 'M6 3h9l4 4v14H6zM10 12h5M10 16h5',
   theme: 'M20 14A8 8 0 1110 4a7 7 0 0010 10z',
   menu: 'M4 6h16M4 12h16M4 18h16',
+  healthy: 'M5 13l4 4L19 7',
+  behind: 'M12 4l9 16H3zM12 11v3M12 17v.01',
+  stuck: 'M8 3h8l5 5v8l-5 5H8l-5-5V8zM8 12h8',
+  unknown: 'M8 8a4 4 0 116 3.5c-1.3.8-2 1.5-2 3.5M12 20v.01',
+  exempt: 'M7 12h10',
   exit: 'M10 4H5v16h5M10 12h10M16 8l4 4-4 4',
 };
 
-export const icon = name => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]}/></svg>`;
+export const icon = (name, attributes) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true" ${attributes}><path d=${ICONS[name]}/></svg>`;
 
-/** A page's heading. `parent` is the title of the list that the page belongs to. */
-export const pageHeader = ({ title, parent, summary }, actions) => html`
+/** A page's heading. `parent` is the title of the list that the page belongs to, and `badge` follows the title. */
+export const pageHeader = ({ title, parent, summary, badge }, actions) => html`
   <header class="page-header">
     <div>
       ${parent && html`<a class="parent" href=${link(route.section)}>${parent}</a>`}
-      <h1>${title}</h1>
+      <div class="title"><h1>${title}</h1>${badge}</div>
       ${summary && html`<p class="muted">${summary}</p>`}
     </div>
     <div class="actions">${actions}</div>
@@ -66,7 +71,7 @@ export const emptyState = (title, text, command) => html`
     ${command && html`<code>${command}</code>`}
   </div>`;
 
-export const keyFigure = (label, value) => html`<div class="card"><dt>${label}</dt><dd>${value}</dd></div>`;
+export const keyFigure = (label, value, tone) => html`<div class="card ${tone}"><dt>${label}</dt><dd>${value}</dd></div>`;
 
 export const usageBar = (used, total) => (total ? html`
   <span class="usage">
@@ -74,34 +79,73 @@ export const usageBar = (used, total) => (total ? html`
     <span>${fmt.bytes(used)} <span class="muted">of ${fmt.bytes(total)}</span></span>
   </span>` : html`<span>–</span>`);
 
-function pager(total) {
+/** `loaded` is less than `total` if only a part of the list is sorted. */
+function pager(total, loaded) {
   const skip = Number(route.query.skip) || 0;
   const turn = pages => () => setQuery({ skip: Math.max(0, skip + pages * PAGE_SIZE) || '' });
   return html`
     <footer>
       <span class="muted">${fmt.count(Math.min(skip + 1, total))}–${fmt.count(Math.min(skip + PAGE_SIZE, total))} of ${fmt.count(total)}</span>
+      ${loaded < total && html`<span role="status">Only ${fmt.count(loaded)} of the ${fmt.count(total)} rows are loaded and sorted.</span>`}
       <button disabled=${!skip} onclick=${turn(-1)}>Previous</button>
-      <button disabled=${skip + PAGE_SIZE >= total} onclick=${turn(1)}>Next</button>
+      <button disabled=${skip + PAGE_SIZE >= loaded} onclick=${turn(1)}>Next</button>
     </footer>`;
+}
+
+/** A cell of dataTable that shows `format(value)`, and is sorted by `value`. */
+export const numberCell = (value, format = fmt.count) => html`<td class="number" data-value=${value ?? NaN}>${format(value)}</td>`;
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+/** Returns what a cell is sorted by, or undefined if that is unknown. */
+function sortValue(cell) {
+  const value = cell?.props['data-value'] ?? textOf(cell).trim();
+  return Number.isNaN(value) || value === '' || value === '–' ? undefined : value;
+}
+
+/** `sign` is 1 or -1. Unknown values come last in both directions, and equal ones keep their order. */
+function sortRows(rows, cells, column, sign) {
+  const compare = (a, b) => (typeof a === 'number' && typeof b === 'number' ? a - b : collator.compare(a, b));
+  return rows.map(row => ({ row, value: sortValue(elementsOf(cells(row))[column]) }))
+    .sort(({ value: a }, { value: b }) => (a === undefined || b === undefined ? (a === undefined) - (b === undefined) : sign * compare(a, b)))
+    .map(({ row }) => row);
+}
+
+/** Each click selects the next of three orders: the likelier one, which for numbers is the largest first, its reverse, and the list's own. */
+function heading({ title, isNumber, canSort }) {
+  const orders = isNumber ? [`-${title}`, title] : [title, `-${title}`], current = orders.indexOf(route.query.sort);
+  const direction = canSort && current >= 0 && (route.query.sort === title ? 'ascending' : 'descending');
+  return html`
+    <th scope="col" class=${isNumber && 'number'} aria-sort=${direction}>
+      ${canSort ? html`<button class="sort" onclick=${() => setQuery({ sort: orders[current + 1] ?? '', skip: '' })}>${title}</button>`
+        : html`<span class=${title === 'Actions' && 'unseen'}>${title}</span>`}
+    </th>`;
 }
 
 /**
  * A table. `columns` lists the headings, separated by commas; "#" marks a numeric one. `cells(row)` returns the cells of a
- * row, and `empty` replaces a table without rows. With `total`, `rows` is the current page of a list.
+ * row, and `empty` replaces a table without rows. With `total` the table has pages, and `rows` is either the whole list or
+ * the result of a request with page(), which loads the whole list while it is sorted.
+ *
+ * The user can sort by each column, unless the order has a meaning (`keepsOrder`). A cell is sorted by its attribute
+ * data-value, as numberCell sets it, or else by its text. The address holds the heading, after "-" if descending.
  */
-export function dataTable({ columns, rows, total, cells, empty }) {
+export function dataTable({ columns, rows, total, cells, empty, keepsOrder }) {
   if (!rows.length && !total) return route.query.search ? emptyState('No matches', `Nothing here contains “${route.query.search}”.`) : empty;
-  const heading = text => html`
-    <th scope="col" class=${text[0] === '#' && 'number'}><span class=${text === 'Actions' && 'unseen'}>${text.replace('#', '')}</span></th>`;
+  const headings = columns.split(', ').map(text => ({ title: text.replace('#', ''), isNumber: text[0] === '#', canSort: !keepsOrder && text !== 'Actions' }));
+  const { sort = '' } = route.query, column = headings.findIndex(({ title, canSort }) => canSort && title === sort.replace(/^-/, ''));
+  const sorted = column < 0 ? rows : sortRows(rows, cells, column, sort[0] === '-' ? -1 : 1);
+  const skip = Number(route.query.skip) || 0, isSliced = total > 0 && rows.length > PAGE_SIZE;
+  const shown = isSliced ? sorted.slice(skip, skip + PAGE_SIZE) : sorted;
   return html`
     <div class="card flush">
       <div class="scroll" tabindex="0">
         <table>
-          <thead><tr>${columns.split(', ').map(heading)}</tr></thead>
-          <tbody>${rows.map(row => html`<tr key=${row.id ?? row.name}>${cells(row)}</tr>`)}</tbody>
+          <thead><tr>${headings.map(heading)}</tr></thead>
+          <tbody>${shown.map(row => html`<tr key=${row.id ?? row.name}>${cells(row)}</tr>`)}</tbody>
         </table>
       </div>
-      ${total > rows.length && pager(total)}
+      ${total > shown.length && pager(total, column >= 0 ? rows.length : total)}
     </div>`;
 }
 

@@ -17,6 +17,8 @@ export const byteRate = scaled({ 'B/s': 1, 'kB/s': 1e3, 'MB/s': 1e6, 'GB/s': 1e9
 export const duration = scaled({ ms: 1, s: 1e3, min: 60e3, h: 3600e3, d: 86400e3 });
 export const ago = known(timeMs => (Date.now() - timeMs < 1000 ? 'just now' : `${duration(Date.now() - timeMs)} ago`));
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
+/** Names nodes, so that an id cannot be read as a count: "node 2", or "nodes 1, 2 and 3". */
+export const nodes = ids => `node${ids.length === 1 ? '' : 's'} ${new Intl.ListFormat('en-GB').format(ids.map(String))}`;
 export const words = code => code.replaceAll('_', ' ');
 export const sentence = text => text.replace(/^[a-z]+ /, word => word[0].toUpperCase() + word.slice(1)).replace(/[^.?!]$/, '$&.');
 

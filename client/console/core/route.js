@@ -45,5 +45,5 @@ export const inVhost = (url, parameters) => withQuery(url, { vhost: route.query.
 
 export const PAGE_SIZE = 50;
 
-/** Returns the API's parameters for the current page of a list. */
-export const page = () => ({ skip: route.query.skip, limit: PAGE_SIZE, search: route.query.search });
+/** Returns the parameters of a resource for the current page of a list. The API does not sort, so a sorted list is loaded completely. */
+export const page = () => ({ ...route.query.sort ? { limit: 'all' } : { skip: route.query.skip, limit: PAGE_SIZE }, search: route.query.search });

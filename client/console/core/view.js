@@ -11,7 +11,7 @@
 //       ${whenLoaded(queue, data => html`<p class="note ${data.ready > 0 && 'warn'}">${fmt.count(data.ready)} ready</p>`)}`;
 //   });
 //
-// Add it to SECTIONS in main.js, or use it in another view as ${Queue({ name })}. A part without state is a plain function.
+// Add it to MENU in main.js, or use it in another view as ${Queue({ name })}. A part without state is a plain function.
 //
 // - In content, a value is a view, a list, or text. Text is never parsed. Booleans, null and undefined show nothing, but 0
 //   shows "0", so write `list.length > 0 && html`. A template has no entities or comments: write the character, or ${'<'}.
@@ -86,6 +86,15 @@ export function html(strings, ...values) {
 
 /** Returns the view of an element whose tag is computed. The tag must not come from data. */
 export const element = (tag, attributes, content) => new View(tag, tag, attributes, content);
+
+/** Returns the outermost elements of a view, each with its attributes in `props`. */
+export const elementsOf = view => [view].flat(Infinity).filter(part => part instanceof View);
+
+/** Returns the text that a view shows, without that of its components. */
+export function textOf(view) {
+  if (Array.isArray(view)) return view.map(textOf).join('');
+  return view instanceof View ? textOf(view.children) : isAbsent(view) || view === true ? '' : String(view);
+}
 
 /** Returns the attributes that tie an input, a textarea or a select to `object[member]`. */
 export const bind = (object, member) => ({ value: object[member] ?? '', oninput: event => { object[member] = event.target.value; } });

@@ -132,7 +132,7 @@ const RULES = {
   empty: ['No rules', 'Without a rule, only super users have rights.'],
   cells: row => html`
     <td class="name">${row.principal}</td>
-    <td><span class="badge ${row.permission === 'deny' ? 'bad' : 'good'}">${row.permission}</span></td>
+    <td><span class="badge ${row.permission === 'deny' && 'info'}">${row.permission}</span></td>
     <td>${row.operation}</td>
     <td>${row.resource}</td>
     <td class="long">${row.name} ${row.pattern === 'prefixed' && html`<span class="badge">prefix</span>`}</td>
@@ -146,8 +146,8 @@ const QUOTAS = {
   cells: row => html`
     <td class="name">${row.default_user ? '(default)' : row.user}</td>
     <td>${row.default_client_id ? '(default)' : row.client_id}</td>
-    ${[row.produce_bytes_per_s, row.fetch_bytes_per_s].map(rate => html`<td class="number">${rate > 0 && `${bytes(rate)}/s`}</td>`)}
-    ${[row.storage_used_bytes, row.storage_bytes].map(size => html`<td class="number">${row.storage_bytes > 0 && bytes(size)}</td>`)}`,
+    ${[row.produce_bytes_per_s, row.fetch_bytes_per_s].map(rate => html`<td class="number" data-value=${rate || NaN}>${rate > 0 && `${bytes(rate)}/s`}</td>`)}
+    ${[row.storage_used_bytes, row.storage_bytes].map(size => html`<td class="number" data-value=${row.storage_bytes > 0 ? size : NaN}>${row.storage_bytes > 0 && bytes(size)}</td>`)}`,
 };
 
 const STOPPED = {

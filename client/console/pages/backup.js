@@ -1,6 +1,6 @@
 // The continuous backup, and the restores and standbys that use its archive.
 import { ask } from '../components/dialog.js';
-import { dataTable, emptyState, keyFigure, pageHeader, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, keyFigure, numberCell, pageHeader, whenLoaded } from '../components/widgets.js';
 import { change } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -66,7 +66,7 @@ function restoreWindow({ gaps: closed, state, time_ms, lag_ms, oldest_ms, newest
         cells: row => html`
           <td>${fmt.time(row.from_ms)}</td>
           <td>${row.isOpen ? 'Now' : fmt.time(row.to_ms)}</td>
-          <td class="number">${fmt.duration(row.to_ms - row.from_ms)}</td>`,
+          ${numberCell(row.to_ms - row.from_ms, fmt.duration)}`,
       })}
     </section>`;
 }

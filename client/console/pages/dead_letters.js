@@ -1,7 +1,7 @@
 // Dead letters, grouped by reason, and their edit and redrive. This is a part of a queue's page.
 import { ask } from '../components/dialog.js';
 import { MessageList } from '../components/messages.js';
-import { dataTable, emptyState, SearchBox, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, numberCell, SearchBox, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, reloadResources, request, session } from '../core/api.js';
 import { ago, count, jsonTokens, messageId, plural } from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -179,8 +179,8 @@ export const DeadLetters = component(props => {
     <td><span class="badge bad">${REASONS[row.reason] ?? row.reason}</span></td>
     <td class="long">${row.error}</td>
     <td class="long"><a href=${link('queues', row.queue)}>${row.queue}</a></td>
-    <td class="number">${count(row.count)}</td>
-    <td class="number">${ago(row.newest_ms)}</td>
+    ${numberCell(row.count)}
+    ${numberCell(row.newest_ms, ago)}
     ${!row.filter ? html`<td class="number muted">Select these messages below.</td>` : html`
       <td class="number">
         ${row.filter !== route.query.filter && html`<a class="button" href=${link('queues', route.name, { tab: 'dead', filter: row.filter })}>Show</a>`}
@@ -217,7 +217,7 @@ export const DeadLetters = component(props => {
     </div>
     ${task() && taskNote(url(), task())}
     ${total > 0 || isPartial ? html`
-      ${dataTable({ columns: 'Reason, Error, From, #Count, #Latest, Actions', rows: groups.slice(0, shown), cells })}
+      ${dataTable({ columns: 'Reason, Error, From, #Count, #Latest, Actions', rows: groups.slice(0, shown), cells, keepsOrder: groups.length > shown })}
       ${groups.length > shown && html`<p><button onclick=${() => { shown += 100; }}>Show more of ${count(groups.length)} errors</button></p>`}
       ${route.query.filter && html`
         <p class="muted">These messages have one of the errors. <a href=${link('queues', route.name, { tab: 'dead' })}>Show all</a></p>`}

@@ -7,7 +7,7 @@ import { count, plural } from '../core/format.js';
 import { component, html } from '../core/view.js';
 
 const PAUSE_AFTER_MS = 2000, CREATIONS_SHOWN = 500, PLAIN_LENGTH_MAX = 65536;
-const BADGES = { create: 'good', change: 'warn', delete: 'bad', keep: '' };
+const BADGES = { create: 'info', change: 'info', delete: 'danger', keep: '' };
 
 const shown = value => (value === undefined ? '(default)' : value || '""');
 const titleOf = step => `${step.kind} ${step.name}`;
@@ -30,7 +30,7 @@ function planView(plan) {
       ${count(plan.create)} to create, ${count(plan.change)} to change, ${count(plan.delete)} to delete, ${count(plan.unchanged)} unchanged.
       ${plan.create > CREATIONS_SHOWN && ` The table has the first ${CREATIONS_SHOWN} creations.`}
     </p>
-    ${dataTable({ columns: 'Action, Kind, Name, Details', rows: steps.map((step, id) => ({ id, step })), cells })}`;
+    ${dataTable({ columns: 'Action, Kind, Name, Details', rows: steps.map((step, id) => ({ id, step })), cells, keepsOrder: true })}`;
 }
 
 /** Compresses a large document, because a request holds only 2 MiB. */

@@ -1,36 +1,36 @@
 // The list of consumer groups, and one group.
 import { askToDelete, nameQueues } from '../components/deletion.js';
+import { healthBadge, healthCell, healthJudge, healthNote, healthTone } from '../components/health.js';
 import { HistoryCharts } from '../components/history.js';
 import { askForPosition } from '../components/positions.js';
-import { dataTable, emptyState, keyFigure, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, keyFigure, numberCell, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
 import { path, withQuery } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
-import { link, page, PAGE_SIZE, route } from '../core/route.js';
+import { link, page, route } from '../core/route.js';
 import { component, html } from '../core/view.js';
 
-const tone = state => ({ stable: 'good', empty: '' })[state.toLowerCase()] ?? 'info';
-
 export const Groups = component(() => {
-  const groups = resource(() => withQuery('groups', { figures: true, ...page() }), { everyMs: 2000 });
+  const groups = resource(() => withQuery('groups', { figures: true, ...page() }), { everyMs: 2000 }), judge = healthJudge();
   const cells = row => html`
     <td class="name"><a href=${link('groups', row.name)}>${row.name}</a></td>
-    <td><span class="badge ${tone(row.state)}">${row.state}</span>${row.lag > 0 && row.member_count === 0 && html`<span class="badge bad">no members</span>`}</td>
+    ${healthCell(judge.group(row.name, groups.itemHistory(row.name)))}
+    <td>${row.state}</td>
     <td class="long">${row.topics?.map(topic => html`<a class="badge" href=${link('topics', topic)}>${topic}</a>`)}</td>
-    <td class="number">${fmt.count(row.member_count)}</td>
-    <td class="number">${fmt.count(row.lag)}</td>
-    <td class="number">${fmt.duration(row.lag_ms)}</td>`;
+    ${numberCell(row.member_count)}
+    ${numberCell(row.lag)}
+    ${numberCell(row.lag_ms, fmt.duration)}`;
   return () => html`
     ${pageHeader({ title: 'Consumer groups' }, SearchBox({ label: 'Search groups' }))}
     ${whenLoaded(groups, ({ items, total, incomplete }) => html`
       ${incomplete && html`<p class="note warn">Groups may be missing, because a coordinator is unavailable.</p>`}
       ${(total > 0 || !incomplete) && dataTable({
-        columns: 'Name, State, Topics, #Members, #Lag in records, #Lag in time', rows: items, total, cells,
+        columns: 'Name, Health, State, Topics, #Members, #Lag in records, #Lag in time', rows: items, total, cells,
         empty: emptyState('No consumer groups', 'A group appears when its first consumer joins.', 'flotilla consume orders --group billing'),
       })}`)}`;
 });
 
-const onPage = all => ({ rows: all.slice(Number(route.query.skip) || 0).slice(0, PAGE_SIZE), total: all.length });
+const onPage = all => ({ rows: all, total: all.length });
 const committed = group => group.partitions.reduce((sum, p) => sum + (p.committed_offset ?? 0), 0);
 
 const memberTable = ({ members }) => dataTable({
@@ -38,8 +38,8 @@ const memberTable = ({ members }) => dataTable({
   cells: row => html`
     <td class="long">${row.name}</td>
     <td>${row.host}</td>
-    <td class="number">${fmt.count(row.assigned.flatMap(topic => topic.partitions).length)}</td>
-    <td class="number">${fmt.duration(row.heartbeat_age_ms)} ago</td>
+    ${numberCell(row.assigned.flatMap(topic => topic.partitions).length)}
+    <td class="number" data-value=${row.heartbeat_age_ms}>${fmt.duration(row.heartbeat_age_ms)} ago</td>
     <td class="mono muted long">${row.id}</td>`,
   empty: emptyState('No members', 'The group keeps its offsets, and the next consumer continues there.'),
 });
@@ -55,13 +55,13 @@ const offsetTable = ({ members, partitions }) => dataTable({
     <td class="name"><a href=${link('topics', row.topic)}>${row.topic}</a> ${row.error && html`<span class="badge bad">${row.error.title}</span>`}
       ${row.blocking_producer_id >= 0 && html`<span class="badge warn">open transaction of producer ${row.blocking_producer_id}</span>`}</td>
     <td class="number">${row.partition}</td>
-    <td class="number">${fmt.count(row.committed_offset)}</td>
-    <td class="number">${fmt.count(row.end_offset)}</td>
-    <td class="number">${row.lag ? html`
+    ${numberCell(row.committed_offset)}
+    ${numberCell(row.end_offset)}
+    <td class="number" data-value=${row.lag}>${row.lag ? html`
       <a title="Show the unread records"
          href=${link('topics', row.topic, { order: 'oldest', partition: row.partition, offset: row.committed_offset })}>${fmt.count(row.lag)}</a>`
       : fmt.count(row.lag)}</td>
-    <td class="number">${fmt.duration(row.lag_ms)}</td>
+    ${numberCell(row.lag_ms, fmt.duration)}
     <td class="long">${ownerOf(row, members)}</td>`,
   empty: emptyState('No offsets', 'The group has no partitions and has committed nothing.'),
 });
@@ -73,6 +73,7 @@ const CHARTS = [
 
 const StoredGroup = component(({ name }) => {
   const url = path`groups/${name}`, group = resource(() => url, { everyMs: 2000 });
+  const judge = healthJudge(), verdict = () => judge.group(name, group.history());
 
   function reset() {
     const topics = group.data.partitions.map(({ topic }) => [topic, topic]);
@@ -90,15 +91,16 @@ const StoredGroup = component(({ name }) => {
   }
 
   return () => html`
-    ${pageHeader({ parent: 'Consumer groups', title: name }, group.data && html`
+    ${pageHeader({ parent: 'Consumer groups', title: name, badge: group.data && healthBadge(verdict()) }, group.data && html`
       <button onclick=${reset}>Reset offsets</button><button class="danger" onclick=${remove}>Delete</button>`)}
     ${whenLoaded(group, data => html`
+      ${healthNote(verdict())}
       <dl class="figures">
         ${keyFigure('State', data.state)}
         ${keyFigure('Protocol', data.protocol || '–')}
         ${keyFigure('Members', fmt.count(data.member_count))}
         ${keyFigure('Lag in records', fmt.count(data.lag))}
-        ${keyFigure('Lag in time', fmt.duration(data.lag_ms))}
+        ${keyFigure('Lag in time', fmt.duration(data.lag_ms), verdict().isOld && healthTone(verdict()))}
         ${keyFigure('Committed', fmt.rate(group.rate(committed)))}
       </dl>
       ${pageTabs({ '': 'Offsets', members: 'Members' })}

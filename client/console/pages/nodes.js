@@ -1,7 +1,7 @@
 // The list of nodes, and one node.
 import { AlertList } from '../components/alerts.js';
 import { ask } from '../components/dialog.js';
-import { dataTable, emptyState, errorNote, keyFigure, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, errorNote, keyFigure, numberCell, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
 import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -35,12 +35,12 @@ export const NodeTable = component(props => {
       <td><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a><br><small class="muted">${row.version.split('/').pop()}</small></td>
       <td>${stateBadges(row, props.cluster)}${coresLine(row)}</td>
       <td>${row.host} <span class="muted">${row.rack}</span></td>
-      <td>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
-      <td>${usageBar(row.memory_bytes, row.memory_budget_bytes)}</td>
-      <td class="number">${fmt.count(row.leaders)}</td>
-      <td class="number">${fmt.count(row.replicas)}</td>
-      <td class="number">${fmt.count(row.connections)}</td>
-      <td class="number">${fmt.duration(row.uptime_ms)}</td>`,
+      <td data-value=${row.disk_used_bytes}>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
+      <td data-value=${row.memory_bytes}>${usageBar(row.memory_bytes, row.memory_budget_bytes)}</td>
+      ${numberCell(row.leaders)}
+      ${numberCell(row.replicas)}
+      ${numberCell(row.connections)}
+      ${numberCell(row.uptime_ms, fmt.duration)}`,
   });
 });
 
@@ -59,13 +59,13 @@ export const MoveTable = component(() => {
   return () => whenLoaded(moves, data => html`
     <h2>Moves <span class="muted">${fmt.count(data.moving.count)} in progress, ${fmt.count(data.queued.count)} queued</span></h2>
     ${dataTable({
-      columns: 'Partition, From, To, Reason, Copied', rows: data.moves.slice(0, 50),
+      columns: 'Partition, From, To, Reason, Copied', rows: data.moves.slice(0, 50), keepsOrder: true,
       cells: row => html`
         <td class="name">${row.name} / ${row.partition}</td>
-        <td>${row.from.join(', ')}</td>
-        <td>${row.to.join(', ')}</td>
+        <td>${fmt.nodes(row.from)}</td>
+        <td>${fmt.nodes(row.to)}</td>
         <td>${row.reason} ${row.problem && html`<span class="badge warn">${row.problem}</span>`}</td>
-        <td>${usageBar(row.copied_bytes, row.total_bytes)}</td>`,
+        <td data-value=${row.copied_bytes}>${usageBar(row.copied_bytes, row.total_bytes)}</td>`,
     })}`);
 });
 
@@ -116,7 +116,7 @@ const NodeLog = component(({ id }) => {
     <div class="actions">${SearchBox({ label: 'Search the log' })}<a href=${manualLink('reference/log-messages.md')}>About these messages</a></div>
     ${missing.length > 0 && html`<p class="note warn">The log lacks the cores that did not respond: ${missing.join(', ')}.</p>`}
     ${dataTable({
-      columns: `Recent lines (newest first; at most ${LOG_LINES_SHOWN})`, rows: lines.filter(matchesSearch).slice(-LOG_LINES_SHOWN).reverse().map(line => ({ id: line })),
+      columns: `Recent lines (newest first; at most ${LOG_LINES_SHOWN})`, keepsOrder: true, rows: lines.filter(matchesSearch).slice(-LOG_LINES_SHOWN).reverse().map(line => ({ id: line })),
       cells: row => html`<td class="mono long">${row.id}</td>`,
     })}`);
 });

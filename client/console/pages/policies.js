@@ -1,7 +1,7 @@
 // The list of policies, and one policy.
 import { askToDelete, previewRemovals } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
-import { dataTable, emptyState, keyFigure, pageHeader, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, keyFigure, numberCell, pageHeader, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
 import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -48,9 +48,9 @@ const cells = row => html`
   <td class="long mono">${row.pattern}</td>
   <td>${row.apply_to}</td>
   <td class="long mono">${pairsOf(row.settings).join(' ')}</td>
-  <td class="number">${row.priority}</td>
-  <td class="number">${fmt.count(row.queue_count)}</td>
-  <td class="number">${fmt.count(row.exchange_count)}</td>`;
+  ${numberCell(row.priority, String)}
+  ${numberCell(row.queue_count)}
+  ${numberCell(row.exchange_count)}`;
 
 export const Policies = component(() => {
   const policies = resource(() => inVhost('policies', page()), { everyMs: 5000 });

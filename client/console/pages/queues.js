@@ -1,16 +1,16 @@
 // The list of queues, and one queue.
-import { holdsDeadLetters, lacksConsumer } from '../components/backlog.js';
 import { BindingTable } from '../components/bindings.js';
 import { ConsumerTable } from '../components/consumers.js';
 import { contractNote, queueContract, topicContract } from '../components/contract.js';
 import { askToDelete, previewRemovals } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
+import { healthBadge, healthCell, healthJudge, healthNote, healthTone, holdsDeadLetters, isPaused } from '../components/health.js';
 import { HistoryCharts } from '../components/history.js';
 import { askToPublish, MessageList, textField } from '../components/messages.js';
 import { PartitionTable } from '../components/partitions.js';
 import { settingsTable } from '../components/settings.js';
 import { totalsTable } from '../components/totals.js';
-import { dataTable, emptyState, keyFigure, pageHeader, pageTabs, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, keyFigure, numberCell, pageHeader, pageTabs, SearchBox, VhostSelect, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, request } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -18,7 +18,11 @@ import { go, inVhost, link, manualLink, page, route, setQuery } from '../core/ro
 import { bind, component, html, watch } from '../core/view.js';
 import { askToMove, DeadLetters, taskNote } from './dead_letters.js';
 
-const isPaused = queue => (queue.settings.paused ?? 'false') !== 'false';
+// A cursor for the order by time names each partition, and must fit into a URL.
+const MERGED_PARTITIONS_MAX = 500;
+
+/** An empty queue has no oldest message. */
+const oldestAge = queue => (queue.ready + queue.in_flight > 0 ? queue.oldest_age_ms : undefined);
 
 const askToCreate = () => ask({
   title: 'Create a queue', action: 'Create', text: 'An empty field takes the default.',
@@ -36,37 +40,37 @@ const askToCreate = () => ask({
 });
 
 export const Queues = component(() => {
-  const queues = resource(() => inVhost('queues', { figures: true, fold: true, ...page() }), { everyMs: 2000 });
+  const queues = resource(() => inVhost('queues', { figures: true, fold: true, ...page() }), { everyMs: 2000 }), judge = healthJudge();
   const cells = row => html`
     <td class="name">
       <a href=${link('queues', row.name, { tab: holdsDeadLetters(row) ? 'dead' : '' })}>${row.name.trim() || '(blank name)'}</a>
-      ${row.exclusive ? html`<span class="badge">exclusive</span>` : row.ready === undefined && html`<span class="badge bad">unavailable</span>`}
-      ${lacksConsumer(row, queues.itemRate(row.name, 'acknowledged')) && html`<span class="badge bad">no consumer</span>`}
-      ${isPaused(row) && html`<span class="badge warn">paused</span>`}
-      ${row.topic && html`<span class="badge">${row.stream ? 'stream' : `reads ${row.topic}`}</span>`}
+      ${row.topic && !row.stream && html`<span class="badge">reads ${row.topic}</span>`}
       ${row.settings['webhook-url'] && html`<span class="badge">webhook</span>`}
       ${row.transient && html`<span class="badge">transient</span>`}
     </td>
-    ${['ready', 'in_flight', 'delayed', 'consumers'].map(member => html`<td class="number">${fmt.count(row[member])}</td>`)}
-    ${['published', 'acknowledged'].map(member => html`<td class="number">${fmt.rate(queues.itemRate(row.name, member))}</td>`)}
-    <td class="number">${fmt.duration(row.oldest_age_ms || NaN)}</td>
-    <td class="number">${row.dead_letters ? html`
-      <a class="badge bad" href=${link('queues', row.name, { tab: 'dead' })}
+    ${healthCell(judge.queue(row.name, queues.itemHistory(row.name)))}
+    ${['ready', 'in_flight', 'delayed', 'consumers'].map(member => numberCell(row[member]))}
+    ${['published', 'acknowledged'].map(member => numberCell(queues.itemRate(row.name, member), fmt.rate))}
+    ${numberCell(oldestAge(row), fmt.duration)}
+    <td class="number" data-value=${row.dead_letters}>${row.dead_letters ? html`
+      <a class="badge warn" href=${link('queues', row.name, { tab: 'dead' })}
          aria-label=${fmt.plural(row.dead_letters, 'dead letter')}>${fmt.count(row.dead_letters)}</a>` : fmt.count(row.dead_letters)}</td>`;
   return () => html`
     ${pageHeader({ title: 'Queues' }, html`
       ${VhostSelect()}${SearchBox({ label: 'Search queues' })}<button class="primary" onclick=${askToCreate}>Create queue</button>`)}
     ${whenLoaded(queues, ({ items, total }) => dataTable({
-      columns: 'Name, #Ready, #In flight, #Delayed, #Consumers, #Published, #Acknowledged, #Oldest, #Dead letters', rows: items, total, cells,
+      columns: 'Name, Health, #Ready, #In flight, #Delayed, #Consumers, #Published, #Acknowledged, #Oldest, #Dead letters', rows: items, total, cells,
       empty: emptyState('Create your first queue',
         'A queue gives each message to one worker, retries it after a failure, and keeps it as a dead letter in the end.', 'flotilla queue create emails'),
     }))}`;
 });
 
 /** Returns the search that the address describes. */
-const currentSearch = () => ({ search: route.query.search, filter: route.query.filter, order: route.query.order ?? 'newest' });
+const searchOf = orders => ({ search: route.query.search, filter: route.query.filter, order: route.query.order in orders ? route.query.order : Object.keys(orders)[0] });
 
 const MessageBrowser = component(props => {
+  const orders = props.partitions > MERGED_PARTITIONS_MAX ? { partition: 'By partition' } : { newest: 'Newest first', oldest: 'Oldest first', partition: 'By partition' };
+  const currentSearch = () => searchOf(orders);
   let form, submissions = 0;
   watch(() => Object.values(currentSearch()), () => { form = currentSearch(); });
 
@@ -86,7 +90,7 @@ const MessageBrowser = component(props => {
   return () => html`
     <form class="filters" onsubmit=${submit}>
       ${textField(bind(form, 'search'))}
-      <label class="field">Order<select ${bind(form, 'order')}><option value="newest">Newest first</option><option value="oldest">Oldest first</option></select></label>
+      <label class="field">Order<select ${bind(form, 'order')}>${Object.entries(orders).map(([order, title]) => html`<option value=${order}>${title}</option>`)}</select></label>
       <label class="field wide">Filter<input type="search" class="mono" ${bind(form, 'filter')} placeholder="key = 'A17' AND offset > 500"></label>
       <button>Search</button>
     </form>
@@ -124,6 +128,7 @@ const CHARTS = [
 
 export const Queue = component(({ name }) => {
   const url = path`queues/${name}`, queue = resource(() => inVhost(url), { everyMs: 1000 });
+  const judge = healthJudge(), verdict = () => judge.queue(name, queue.history());
   const topic = () => queue.data?.topic;
   const source = resource(() => topic() && path`topics/${topic()}`);
 
@@ -168,7 +173,7 @@ export const Queue = component(({ name }) => {
         url: inVhost(url), settings, overridden: Object.keys(settings), manual: 'reference/queue-settings.md', sourceOf: id => sourceOf(data, id),
         warn: changes => previewRemovals({ action: 'change', kind: 'queue', name, settings: changes }),
       });
-      default: return data.stream ? html`<p class="note">The messages are in the topic <a href=${link('topics', data.topic)}>${data.topic}</a>.</p>` : MessageBrowser({ url });
+      default: return data.stream ? html`<p class="note">The messages are in the topic <a href=${link('topics', data.topic)}>${data.topic}</a>.</p>` : MessageBrowser({ url, partitions: data.partitions });
     }
   }
 
@@ -178,8 +183,11 @@ export const Queue = component(({ name }) => {
   const queueFigures = data => html`
     <dl class="figures">
       ${keyFigure('Ready', fmt.count(data.ready))}
+      ${keyFigure('Oldest', data.ready + data.in_flight === 0 ? 'none' : fmt.duration(oldestAge(data)), verdict().isOld && healthTone(verdict()))}
       ${keyFigure('In flight', fmt.count(data.in_flight))}
       ${keyFigure('Delayed', fmt.count(data.delayed))}
+      ${data.dead_letter_queue && !holdsDeadLetters(data) && keyFigure('Dead letters',
+        data.dead_letters ? html`<a href=${link('queues', name, { tab: 'dead' })}>${fmt.count(data.dead_letters)}</a>` : fmt.count(data.dead_letters), data.dead_letters > 0 && 'warn')}
       ${keyFigure('Consumers', fmt.count(data.consumers))}
       ${keyFigure('Published', fmt.rate(queue.rate(q => q.published)))}
       ${keyFigure('Acknowledged', fmt.rate(queue.rate(q => q.acknowledged)))}
@@ -202,7 +210,7 @@ export const Queue = component(({ name }) => {
 
   const summary = () => [route.query.vhost && `Virtual host ${route.query.vhost}`, topic() && `${queue.data.stream ? 'A stream in' : 'Reads'} the topic ${topic()}`].filter(Boolean).join(' · ');
   return () => html`
-    ${pageHeader({ parent: 'Queues', title: name, summary: summary() }, queue.data && html`
+    ${pageHeader({ parent: 'Queues', title: name, summary: summary(), badge: queue.data && healthBadge(verdict()) }, queue.data && html`
       ${!queue.data.stream && html`
         <button onclick=${togglePause}>${isPaused(queue.data) ? 'Resume' : 'Pause'}</button>
         <button onclick=${() => askToMove(name, url)}>Move messages</button>
@@ -211,13 +219,10 @@ export const Queue = component(({ name }) => {
       ${(!topic() || queue.data.stream) && html`<button class="primary" onclick=${publish}>Publish</button>`}`)}
     ${queue.error?.code === 'queue_locked' ? html`
       <p class="note info">This queue is exclusive to one connection, such as a subscriber’s. Its messages and figures are private.</p>` : whenLoaded(queue, data => html`
-      ${isPaused(data) && html`<p class="note warn">Deliveries are paused${data.settings.paused === 'breaker' && ', because too many messages failed'}.</p>`}
-      ${lacksConsumer(data, queue.rate(q => q.acknowledged)) && html`<p class="note bad">Messages are waiting, but the queue has no consumer.</p>`}
+      ${!(holdsDeadLetters(data) && route.query.tab === 'dead') && healthNote(verdict())}
       ${contractNote(topic() ? topicContract(topic(), source.data?.settings) : queueContract(name, settingsInEffect(data)))}
       ${data.redrive && route.query.tab !== 'dead' && taskNote(url, data.redrive)}
       ${data.waiting_dead_letters > 0 && html`<p class="note info">Dead letters that wait for a target: ${fmt.count(data.waiting_dead_letters)}.</p>`}
-      ${data.move_blocked && html`<p class="note warn">Blocked: ${data.move_blocked}.</p>`}
-      ${data.transaction_stuck && html`<p class="note warn">Blocked: ${data.transaction_stuck}.</p>`}
       ${data.policy_conflict && html`<p class="note warn">${data.policy_conflict}</p>`}
       ${data.stream ? streamFigures(data) : queueFigures(data)}
       ${route.query.tab !== 'dead' && html`<p class="muted">On failure: ${data.on_failure}.</p>`}

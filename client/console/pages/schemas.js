@@ -6,7 +6,7 @@ import { change, path, reloadResources, request, withQuery } from '../core/api.j
 import { diffLines } from '../core/diff.js';
 import { jsonTokens, SCHEMA_FORMATS, schemaFormat, words } from '../core/format.js';
 import { resource } from '../core/resource.js';
-import { go, link, PAGE_SIZE, route, setQuery } from '../core/route.js';
+import { go, link, route, setQuery } from '../core/route.js';
 import { component, element, html, memo } from '../core/view.js';
 
 const HIGHLIGHTED_TOKENS_MAX = 20000;
@@ -75,10 +75,10 @@ export const Schemas = component(() => {
 
   function table(names) {
     const matches = names.filter(name => name.toLowerCase().includes(route.query.search?.toLowerCase() ?? ''));
-    const skip = Number(route.query.skip) || 0, versions = new Map(latest.data?.map(version => [version.subject, version]));
+    const versions = new Map(latest.data?.map(version => [version.subject, version]));
     return dataTable({
       columns: 'Subject, Format, #Latest version, #Schema id', total: matches.length,
-      rows: matches.slice(skip, skip + PAGE_SIZE).map(name => ({ name, newest: versions.get(name) })),
+      rows: matches.map(name => ({ name, newest: versions.get(name) })),
       cells: ({ name, newest }) => html`
         <td class="name"><a href=${link('schemas', name)}>${name}</a></td>
         <td>${newest ? schemaFormat(newest.schemaType) : '–'}</td>
@@ -174,7 +174,7 @@ export const Subject = component(({ name }) => {
       ${other.data ? diff(...pair()) : text(data)}
       <div class="card stack">
         <dl class="pairs scroll" tabindex="0">
-          <dt>Version</dt><dd>${data.version} ${data.deleted && html`<span class="badge warn">deleted</span>`}</dd>
+          <dt>Version</dt><dd>${data.version} ${data.deleted && html`<span class="badge">deleted</span>`}</dd>
           <dt>Schema id</dt><dd>${data.id}</dd>
           <dt>Format</dt><dd>${schemaFormat(data.schemaType)}</dd>
           ${data.references && html`

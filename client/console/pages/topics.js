@@ -10,7 +10,7 @@ import { askForRemoteStorage, remoteNote } from '../components/remote.js';
 import { ReceiverTable } from '../components/routes.js';
 import { settingsTable } from '../components/settings.js';
 import { deleteRecordButton, isStream, SubjectTable } from '../components/subjects.js';
-import { dataTable, emptyState, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, numberCell, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, request, withQuery } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -35,8 +35,8 @@ const askToCreate = () => ask({
 const isMigrating = topic => topic.migration?.state === 'copying';
 
 function stateBadge({ leaderless, under_replicated }) {
-  if (leaderless) return html`<span class="badge bad">${fmt.count(leaderless)} without a leader</span>`;
-  if (under_replicated) return html`<span class="badge warn">${fmt.count(under_replicated)} under-replicated</span>`;
+  if (leaderless) return html`<span class="badge bad">${fmt.plural(leaderless, 'partition')} without a leader</span>`;
+  if (under_replicated) return html`<span class="badge warn">${fmt.plural(under_replicated, 'partition')} under-replicated</span>`;
   return under_replicated === 0 && html`<span class="badge good">in sync</span>`;
 }
 
@@ -44,12 +44,12 @@ export const Topics = component(() => {
   const topics = resource(() => withQuery('topics', { figures: true, ...page() }), { everyMs: 2000 });
   const cells = row => html`
     <td class="name"><a href=${link('topics', row.name)}>${row.name}</a> ${row.internal && html`<span class="badge">internal</span>`}</td>
-    <td>${stateBadge(row)} ${isMigrating(row) && html`<span class="badge info">migrating</span>`} ${row.moving > 0 && html`<span class="badge info">${fmt.count(row.moving)} moving</span>`}</td>
-    <td class="number">${fmt.count(row.partitions)}</td>
+    <td data-value=${row.leaderless ? 0 : row.under_replicated ? 1 : row.under_replicated === 0 ? 2 : NaN}>${stateBadge(row)} ${isMigrating(row) && html`<span class="badge info">migrating</span>`} ${row.moving > 0 && html`<span class="badge info">${fmt.plural(row.moving, 'partition')} moving</span>`}</td>
+    ${numberCell(row.partitions)}
     <td class="number">${row.replicas}${row.declared_replicas ? ` (${row.declared_replicas} declared)` : ''}</td>
-    <td class="number">${fmt.count(row.records)}</td>
-    <td class="number">${fmt.bytes(row.size_bytes)} ${row.remote_bytes > 0 && html`<span class="muted">(${fmt.bytes(row.remote_bytes)} remote)</span>`}</td>
-    <td class="number">${fmt.rate(topics.itemRate(row.name, 'end_offsets'))}</td>`;
+    ${numberCell(row.records)}
+    <td class="number" data-value=${row.size_bytes}>${fmt.bytes(row.size_bytes)} ${row.remote_bytes > 0 && html`<span class="muted">(${fmt.bytes(row.remote_bytes)} remote)</span>`}</td>
+    ${numberCell(topics.itemRate(row.name, 'end_offsets'), fmt.rate)}`;
   return () => html`
     ${pageHeader({ title: 'Topics' }, html`
       ${SearchBox({ label: 'Search topics' })}<button class="primary" onclick=${askToCreate}>Create topic</button>`)}

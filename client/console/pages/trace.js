@@ -9,7 +9,7 @@ import { bind, component, html } from '../core/view.js';
 
 const EVENTS = { published: 'Published to', dead_lettered: 'Dead-lettered to', redriven: 'Redriven to' };
 const STATES = { in_flight: 'in flight', dead_lettered: 'dead-lettered' };
-const TONES = { acknowledged: 'good', committed: 'good', dead_lettered: 'bad', failed: 'bad', removed: 'bad', aborted: 'bad', delayed: 'warn', waiting: 'warn',
+const TONES = { acknowledged: 'good', committed: 'good', dead_lettered: 'bad', failed: 'bad', removed: 'bad', aborted: 'bad', delayed: '', waiting: '',
   filtered: '', skipped: '', unknown: '' };
 const REASONS = { reported: '', lease_expired: 'the lease expired', disconnected: 'the consumer disconnected', aborted: 'the transaction was aborted' };
 
@@ -44,7 +44,7 @@ const readers = ({ groups, queues }, startMs) => html`
       ${groups.map(({ name, passed }) => html`
         <span>
           Group <a href=${link('groups', name)}>${name}</a>
-          <span class="badge ${passed ? 'good' : 'warn'}">${passed ? 'passed' : 'not yet read'}</span>
+          <span class="badge ${passed && 'good'}">${passed ? 'passed' : 'not yet read'}</span>
         </span>`)}
     </div>`}
   ${queues.map(queue => html`
