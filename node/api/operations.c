@@ -31,6 +31,7 @@ static const struct {
     {"Quotas", quota_operations},
     {"Maintenance", maintenance_operations},
     {"Placement", placement_operations},
+    {"Placement", map_operations},
     {"Backup", backup_operations},
     {"Balance", balance_operations},
     {"Maintenance", loss_operations},

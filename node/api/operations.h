@@ -21,7 +21,7 @@ extern const struct api_operation redrive_operations[], policy_operations[], pre
 extern const struct api_operation clone_operations[], loss_operations[];
 extern const struct api_operation permission_operations[], role_operations[];
 extern const struct api_operation user_operations[], acl_operations[], quota_operations[],
-    maintenance_operations[], placement_operations[], balance_operations[];
+    maintenance_operations[], placement_operations[], map_operations[], balance_operations[];
 extern const struct api_operation search_operations[], scan_operations[], flow_operations[],
     history_operations[];
 /* The operations that nodes run on each other (gather.h). They have no path, and only operation_by_id finds

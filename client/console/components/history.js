@@ -4,11 +4,15 @@ import { duration } from '../core/format.js';
 import { link, route } from '../core/route.js';
 import { component, html, onRemove, redraw } from '../core/view.js';
 import { TimeChart } from './chart.js';
+import { clusterEvents } from './cluster_events.js';
 import { errorNote } from './widgets.js';
 
 const SPANS_MINUTES = [5, 15, 60];
 const HOUR_MS = 3600e3;
 const POLL_MS = 2500;
+
+/** The events of a consumer group concern only the overview and that group's page. */
+const concernsPage = ({ group }) => !group || !route.section || (route.section === 'groups' && route.name === group);
 
 /**
  * `url` and `parameters` address a history, and `charts` lists the properties of each TimeChart.
@@ -16,6 +20,7 @@ const POLL_MS = 2500;
  */
 export const HistoryCharts = component(({ url, parameters, charts }) => {
   let samples = [], isOmitted = false, error = null, isLoading = false;
+  const log = clusterEvents();
 
   async function load() {
     isLoading = true;
@@ -40,6 +45,7 @@ export const HistoryCharts = component(({ url, parameters, charts }) => {
     if (isOmitted) return html`<p class="note info">There are no charts, because the nodes already keep the history of 10,000 other topics, queues and groups.</p>`;
     const coveredMs = samples.length && samples.at(-1).time_ms - samples[0].time_ms;
     const minutes = SPANS_MINUTES.find(m => m === Number(route.query.minutes)) ?? SPANS_MINUTES.find(m => m * 60e3 >= coveredMs);
+    const events = log.items?.filter(concernsPage);
     return html`
       <section class="stack">
         <div class="section-header">
@@ -50,7 +56,7 @@ export const HistoryCharts = component(({ url, parameters, charts }) => {
           </nav>
         </div>
         ${error?.status > 0 && errorNote(error)}
-        <div class="charts">${charts.map(chart => TimeChart({ ...chart, samples, spanMs: minutes * 60e3 }))}</div>
+        <div class="charts">${charts.map(chart => TimeChart({ ...chart, samples, events, spanMs: minutes * 60e3 }))}</div>
       </section>`;
   };
 });

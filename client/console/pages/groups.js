@@ -1,4 +1,6 @@
 // The list of consumer groups, and one group.
+import { Assignment } from '../components/assignment.js';
+import { EventList } from '../components/cluster_events.js';
 import { askToDelete, nameQueues } from '../components/deletion.js';
 import { HistoryCharts } from '../components/history.js';
 import { askForPosition } from '../components/positions.js';
@@ -72,7 +74,7 @@ const CHARTS = [
 ];
 
 const StoredGroup = component(({ name }) => {
-  const url = path`groups/${name}`, group = resource(() => url, { everyMs: 2000 });
+  const url = path`groups/${name}`, group = resource(() => url, { everyMs: 1000 });
 
   function reset() {
     const topics = group.data.partitions.map(({ topic }) => [topic, topic]);
@@ -101,6 +103,9 @@ const StoredGroup = component(({ name }) => {
         ${keyFigure('Lag in time', fmt.duration(data.lag_ms))}
         ${keyFigure('Committed', fmt.rate(group.rate(committed)))}
       </dl>
+      <div class="beside">
+        ${Assignment({ group: data })}${EventList({ filter: event => event.group === name, query: { group: name }, isOptional: true })}
+      </div>
       ${pageTabs({ '': 'Offsets', members: 'Members' })}
       ${route.query.tab === 'members' ? memberTable(data) : offsetTable(data)}
       ${HistoryCharts({ url: `${url}/history`, charts: CHARTS })}`)}`;

@@ -1,5 +1,6 @@
 // The list of nodes, and one node.
 import { AlertList } from '../components/alerts.js';
+import { EventList } from '../components/cluster_events.js';
 import { ask } from '../components/dialog.js';
 import { dataTable, emptyState, errorNote, keyFigure, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
 import { change, path } from '../core/api.js';
@@ -154,6 +155,7 @@ export const NodePage = component(({ name }) => {
         ${keyFigure('Use of memory-bytes', usageBar(node.memory_bytes, node.memory_budget_bytes))}
       </dl>
       ${errorNote(stopCheck.error) || (stopCheck.data && stopVerdict(node.id, stopCheck.data))}
+      ${EventList({ filter: event => event.node === node.id, query: { node: node.id }, isOptional: true })}
       ${pageTabs({ '': 'Listeners', settings: 'Settings', log: 'Log' })}
       ${currentTab(node)}`;
   }

@@ -1,5 +1,7 @@
-// The cluster's health, alerts, charts, nodes and moves.
+// The cluster's health, map, events, alerts, charts, nodes and moves.
 import { AlertList } from '../components/alerts.js';
+import { EventList } from '../components/cluster_events.js';
+import { ClusterMap } from '../components/cluster_map.js';
 import { HistoryCharts } from '../components/history.js';
 import { emptyState, errorNote, whenLoaded } from '../components/widgets.js';
 import * as fmt from '../core/format.js';
@@ -47,10 +49,11 @@ export const Overview = component(() => {
         <h1 aria-live="polite">${text}</h1>
         <p class="muted">Cluster ${data.id} with ${fmt.plural(data.partitions, 'partition')}, as node ${data.node} sees it</p>
       </header>
+      <div class="beside">${ClusterMap()}${EventList({ limit: 20 })}</div>
       ${!cluster.error && errorNote(alerts.error)}
       ${AlertList({ alerts: alerts.data?.items })}
-      ${NodeTable({ cluster: data })}
       ${HistoryCharts({ url: 'history', charts: CHARTS })}
+      ${NodeTable({ cluster: data })}
       ${data.moving > 0 && MoveTable()}`;
   };
   return () => (cluster.error?.status !== 403 ? whenLoaded(cluster, content) : emptyState('The overview needs the right to monitor the cluster',

@@ -71,6 +71,7 @@ static const struct rule_row native_rows[] = {
     {CALL("getDefaults", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
     {CALL("alterDefaults", "{'settings': {'log.retention.ms': null}}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("getPlacement", "{'topic': '$TOPIC'}"), {CLUSTER(MONITOR)}},
+    {CALL("getClusterMap", "{}"), {CLUSTER(MONITOR)}},
     {CALL("setReplicationFactor", "{'topic': '$TOPIC', 'replicas': 1}"), {CLUSTER(OPERATE)}},
     {CALL("movePartition", "{'topic': '$TOPIC', 'partition': 0, 'replicas': [1]}"), {CLUSTER(OPERATE)}},
     {CALL("cancelMove", "{'topic': '$TOPIC', 'partition': 0}"), {CLUSTER(OPERATE)}, .result = ERR_NO_MOVE},

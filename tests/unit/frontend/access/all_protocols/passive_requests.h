@@ -44,6 +44,7 @@ static const char *const passive_requests[] = {
     "api: deleteRole, listQuotas, alterQuota, assignOwner, getDefaults, alterDefaults, upgradeCluster",
     "api: drainNode, undrainNode, checkStop, getThrottle, alterThrottle, getDecommission, decommissionNode",
     "api: cancelDecommission, removeDeadNode, getPlacement, setReplicationFactor, movePartition, cancelMove",
+    "api: getClusterMap",
     "api: unpinPartition, getBackup, shortenHistory, listRestorePoints, startVerification, getVerification",
     "api: cancelVerification, takeOverBackup, releaseBackup, restartBackup, getBalance, getMoves",
     "api: pauseBalancer, resumeBalancer, summarizeDeadLetters, countMessages, discardMessages, getFlows",
