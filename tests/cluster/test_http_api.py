@@ -834,6 +834,8 @@ def check_placement_and_balance(api):
     assert api("GET", "/balance/moves")["paused"]
     api("POST", "/topics", {"name": "p", "partitions": 1, "replicas": 1})
     partition, target = {"topic": "p", "partition": 0}, [placement()["leader"] % 3 + 1]
+    [mapped] = [item["partitions"] for item in api("GET", "/cluster/map")["items"] if item.get("topic") == "p"]
+    assert [row["replicas"] for row in mapped] == [placement()["replicas"]]
     api("POST", "/placement/move", {**partition, "replicas": target})
     eventually(lambda: placement()["replicas"] == target and not placement()["removing"])
     assert placement()["pinned"]

@@ -17,19 +17,21 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact' });
 /** Returns the sum of the lags, or NaN if one is unknown. */
 const totalLag = partitions => partitions.reduce((sum, p) => sum + p.lag, 0);
 
-/** Returns a member's cells as {partition, state}. */
-function memberCells(member, partitions) {
+/** Returns a member's cells as {partition, state}. `owned` also has the partitions that it has yet to release. */
+function memberCells(member, partitions, owned = []) {
   const assigned = new Set(keysOf(member.assigned)), target = new Set(keysOf(member.target));
-  return [...new Set([...assigned, ...target])].filter(key => partitions.has(key)).map(key => {
+  return [...new Set([...assigned, ...target, ...owned.map(keyOf)])].filter(key => partitions.has(key)).map(key => {
     const partition = partitions.get(key);
-    return { partition, state: !assigned.has(key) ? 'arriving' : !target.has(key) ? 'leaving' : partition.lag_ms >= BEHIND_MS ? 'behind' : 'owned' };
+    if (!target.has(key)) return { partition, state: 'leaving' };
+    return { partition, state: !assigned.has(key) ? 'arriving' : partition.lag_ms >= BEHIND_MS ? 'behind' : 'owned' };
   });
 }
 
 function layOut(group) {
   const partitions = new Map(group.partitions.map(p => [keyOf(p), p]));
   const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }) || a.id.localeCompare(b.id);
-  const lanes = group.members.toSorted(byName).map(member => ({ member, cells: memberCells(member, partitions) }));
+  const owned = Map.groupBy(group.partitions, p => p.member);
+  const lanes = group.members.toSorted(byName).map(member => ({ member, cells: memberCells(member, partitions, owned.get(member.id)) }));
   const readers = Map.groupBy(lanes.flatMap(({ member, cells }) => cells.map(cell => ({ ...cell, member }))), cell => keyOf(cell.partition));
   const holder = key => readers.get(key)?.find(({ state }) => state !== 'arriving')?.member.id;
   const owners = new Map(Array.from(partitions.keys(), key => [key, holder(key)]));
@@ -78,7 +80,7 @@ export const Assignment = component(props => {
           ${lanes.length > limit && html`<button onclick=${() => { limit = Infinity; }}>Show all ${fmt.count(lanes.length)} members</button>`}
         </div>
         ${draw('card flush', drawLanes(layout, limit), key => details(partitions.get(key), readers.get(key)))}
-        ${cellLegend(STATES)}
+        ${cellLegend({ owned: STATES.owned, 'owned moved': 'Just moved', ...STATES })}
       </section>`;
   };
 });

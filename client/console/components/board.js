@@ -36,9 +36,9 @@ function animate(root, moves) {
   afterDraw(() => {
     const after = indexCells(root), cells = moves.map(({ cell, to }) => after.get(to)?.get(cell));
     const ends = cells.map((cell, i) => starts[i] && cell?.getBoundingClientRect());
-    const ring = { boxShadow: '0 0 0 1px var(--card), 0 0 0 2.5px var(--text)' };
+    const ring = { boxShadow: 'var(--ring)' };
     cells.forEach((cell, i) => {
-      // Two steps cost no frames in between, which matters with hundreds of cells.
+      // A step costs no frames in between, which matters with hundreds of cells.
       cell?.animate([ring, ring], { id: 'highlight', duration: HIGHLIGHT_MS, easing: 'step-end' });
       if (!ends[i]) return;
       const translate = `${starts[i].x - ends[i].x}px ${starts[i].y - ends[i].y}px`;

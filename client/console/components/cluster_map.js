@@ -8,8 +8,8 @@ import { board, cellArea, cellLegend, cellSize } from './board.js';
 import { NodeControls } from './local.js';
 import { errorNote, loading, SearchBox } from './widgets.js';
 
-const NAMED_ROWS_MAX = 6; // With more topics and queues, a box has one row for each kind.
-const STATES = { leader: 'Leader', follower: 'Follower', behind: 'Behind', leaderless: 'No leader', offline: 'On a lost node', unknown: 'Unknown' };
+const NAMED_ROWS_MAX = 4; // More topics than this share one row, and so do more queues.
+const STATES = { leader: 'Leader', follower: 'Follower', behind: 'Behind', leaderless: 'No leader', offline: 'Offline', unknown: 'Unknown' };
 const KINDS = ['Topics', 'Queues', 'Not visible to you', 'Internal'];
 const [TOPIC, QUEUE, HIDDEN, INTERNAL] = KINDS;
 
@@ -34,8 +34,8 @@ function replicaState({ leader, behind }, node, { isolated }) {
   return leader === node.id ? 'leader' : behind?.includes(node.id) ? 'behind' : 'follower';
 }
 
-function nodeCells(node, partitions, map, { isNamed, size }) {
-  const hasOwnRow = ({ kind }) => isNamed && [TOPIC, QUEUE].includes(kind);
+function nodeCells(node, partitions, map, { namedKinds, size }) {
+  const hasOwnRow = ({ kind }) => namedKinds.includes(kind);
   const cell = (p, isNumbered) => {
     const state = replicaState(p, node, map);
     return html`<a key=${p.key} class="cell ${state}" data-cell=${p.key} href=${p.item.href} tabindex="-1" role=${!p.item.href && 'img'}
@@ -60,7 +60,7 @@ function layOut(text) {
   for (const p of partitions) for (const id of p.replicas) byNode.get(id)?.push(p);
   const own = p => p.item.kind !== INTERNAL;
   const style = {
-    isNamed: new Set(partitions.filter(own).map(p => p.item)).size <= NAMED_ROWS_MAX,
+    namedKinds: [TOPIC, QUEUE].filter(kind => new Set(partitions.map(p => p.item).filter(item => item.kind === kind)).size <= NAMED_ROWS_MAX),
     // Boxes in several rows must be lower.
     size: cellSize(Math.max(...Array.from(byNode.values(), list => list.filter(own).length)) * Math.ceil(map.nodes.length / 4)),
   };
@@ -109,11 +109,11 @@ export const ClusterMap = component(() => {
   const draw = board(() => layout()?.leaders ?? none);
 
   function content({ partitions, cells }) {
-    const { unknown, ...known } = STATES, text = summary(map, partitions.size);
+    const { leader, unknown, ...others } = STATES, text = summary(map, partitions.size);
     return html`
       ${map.isolated && html`<p class="note warn">Node ${map.node} reaches no majority, so it cannot know what the other nodes do.</p>`}
       ${draw('nodes', map.nodes.map(node => nodeBox(node, map, cells.get(node.id))), key => details(partitions.get(key), map))}
-      ${cellLegend(map.isolated ? { ...known, unknown } : known)}
+      ${cellLegend({ leader, 'leader moved': 'New leader', ...others, ...map.isolated && { unknown } })}
       ${text && html`<p class="muted" role="status">${text}</p>`}`;
   }
 

@@ -2,15 +2,16 @@
 import { request, session } from './api.js';
 import { onRemove, redraw, watch } from './view.js';
 
-const RATE_SAMPLES = 5; // A rate is the average over this many responses.
+const RATE_SAMPLES = 5; // A rate is the average over this many responses, unless the option `rateSamples` gives another number.
 
 class Resource {
   data = null; // The last result. It remains while the node is unavailable.
   error = null;
   samples = [];
-  #url; #everyMs; #timeoutMs; #timer; #controller;
+  #url; #everyMs; #timeoutMs; #rateSamples; #timer; #controller;
 
-  constructor({ everyMs, timeoutMs }) {
+  constructor({ everyMs, timeoutMs, rateSamples = RATE_SAMPLES }) {
+    this.#rateSamples = rateSamples;
     this.#everyMs = everyMs;
     this.#timeoutMs = timeoutMs;
   }
@@ -38,7 +39,7 @@ class Resource {
     const { signal } = this.#controller = new AbortController();
     try {
       const data = await request('GET', url, { signal, timeoutMs: this.#timeoutMs });
-      const samples = [...this.samples, { data, timeMs: performance.now() }].slice(-RATE_SAMPLES);
+      const samples = [...this.samples, { data, timeMs: performance.now() }].slice(-this.#rateSamples);
       if (!signal.aborted) Object.assign(this, { data, error: null, samples });
     } catch (error) {
       if (!signal.aborted) Object.assign(this, { error, samples: [] }, [403, 404].includes(error.status) && { data: null });

@@ -74,7 +74,7 @@ const CHARTS = [
 ];
 
 const StoredGroup = component(({ name }) => {
-  const url = path`groups/${name}`, group = resource(() => url, { everyMs: 1000 });
+  const url = path`groups/${name}`, group = resource(() => url, { everyMs: 1000, rateSamples: 10 });
 
   function reset() {
     const topics = group.data.partitions.map(({ topic }) => [topic, topic]);
