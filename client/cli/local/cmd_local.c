@@ -118,14 +118,6 @@ static int parse_target(const struct cli_command *self, int argc, char **argv, u
     return CLI_OK;
 }
 
-static const char *state_name(const struct local_node *n, enum local_state state)
-{
-    return state == LOCAL_RUNNING  ? "running"
-           : state == LOCAL_PAUSED ? "paused"
-           : n->is_retired         ? "retired"
-                                   : "down";
-}
-
 /* Returns the resident memory of a process in bytes, or 0 if it is unknown. */
 static uint64_t resident_bytes(pid_t pid)
 {
@@ -151,7 +143,7 @@ static void print_status_json(const struct local_cluster *c)
         pid_t pid = 0;
         enum local_state state = local_node_state(c, n->id, &pid);
         json_array_append_new(nodes, json_pack("{s:i, s:s, s:i, s:I}", "id", (int)n->id, "state",
-                                               state_name(n, state), "pid", (int)pid, "rss_bytes",
+                                               local_state_name(n, state), "pid", (int)pid, "rss_bytes",
                                                (json_int_t)(pid != 0 ? resident_bytes(pid) : 0)));
         local_ports_to_json(n, json_array_get(nodes, i));
         if (state == LOCAL_DOWN) {
@@ -200,7 +192,7 @@ static void print_status(const struct local_cluster *c)
             cli_bytes(memory, sizeof(memory), resident_bytes(pid));
         }
         cli_table_cell(table, "%u", n->id);
-        cli_table_cell(table, "%s", state_name(n, state));
+        cli_table_cell(table, "%s", local_state_name(n, state));
         cli_table_cell(table, pid != 0 ? "%d" : "-", (int)pid);
         cli_table_cell(table, "%s", memory);
         cli_table_cell(table, "%u", n->peer_port);
@@ -251,6 +243,14 @@ static bool change_cores(const struct cli_command *self, struct local_cluster *c
         }
     }
     return ok;
+}
+
+/* A failure is only a warning, because every node serves the console too, without the buttons. */
+static void start_console(const struct cli_command *self, struct local_cluster *c)
+{
+    if (!local_start_console(c)) {
+        cli_error(self, "%s", c->error);
+    }
 }
 
 static int start(const struct cli_command *self, int argc, char **argv)
@@ -321,6 +321,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
         }
         return CLI_FAILED;
     }
+    start_console(self, &c);
     json ? print_status_json(&c) : print_status(&c);
     if (!json && archive.url[0] != 0) {
         cli_line(stdout, "Archive: %s", archive.url);
@@ -643,7 +644,7 @@ static int traffic(const struct cli_command *self, int argc, char **argv)
         return parsed;
     }
 
-    if (!local_console_url(c, url, sizeof(url))) {
+    if (is_stopped(c) || !local_console_url(c, url, sizeof(url))) {
         cli_error(self, "no node is running; run `flotilla local start --dir %s` first", c->directory);
         return CLI_FAILED;
     }
@@ -667,6 +668,35 @@ static int traffic(const struct cli_command *self, int argc, char **argv)
     }
     /* Closing the clients would wait for their last commits, which no node can accept. */
     _exit(CLI_OK);
+}
+
+static int console(const struct cli_command *self, int argc, char **argv)
+{
+    const char *directory = NULL;
+    int64_t port = 0;
+    const struct cli_option options[] = {
+        directory_option(&directory),
+        {"port", 'p', CLI_NUMBER, &port, "PORT", "port on 127.0.0.1 (default: as before, or a free one)",
+         1024, 65535},
+    };
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    struct local_cluster c;
+    if (status != CLI_OK) {
+        return status;
+    }
+
+    if (local_load(&c, directory_or_default(directory))) {
+        if (is_stopped(&c)) {
+            local_fail(&c, "no node is running; run `flotilla local start --dir %s` first", c.directory);
+        } else {
+            local_stop_console(&c); /* A cluster has one console, and this one replaces it. */
+            local_serve_console(&c, (uint16_t)port);
+        }
+    }
+    cli_error(self, "%s", c.error);
+    return CLI_FAILED;
 }
 
 const struct cli_command local_commands[] = {
@@ -696,6 +726,13 @@ const struct cli_command local_commands[] = {
         .summary = "Show the state, memory usage and ports of a local cluster's nodes",
         .examples = "  flotilla local status --dir /tmp/cluster",
         .run = status,
+    },
+    {
+        .name = "local console",
+        .arguments = "",
+        .summary = "Serve the console with buttons to kill, freeze and restart nodes, as `local start` does",
+        .examples = "  flotilla local console\n  flotilla local console --port 8080",
+        .run = console,
     },
     {
         .name = "local env",

@@ -68,6 +68,11 @@ uint16_t local_port(const struct local_node *n, const char *protocol)
     return index >= 0 ? n->ports[index] : 0;
 }
 
+void local_node_url(const struct local_cluster *c, const struct local_node *n, char *out, size_t size)
+{
+    snprintf(out, size, "%s://%s:%u/", c->secure ? "https" : "http", n->host, local_port(n, PROTOCOL_HTTP));
+}
+
 /* Returns the distance of a protocol's port from the node's lowest. The peer port comes after the native one.
  * It and the ports that redirect clients are each followed by those of the further cores. */
 static int64_t port_offset(const struct local_cluster *c, unsigned index)

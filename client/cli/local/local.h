@@ -10,8 +10,9 @@
  *   DIR/node-N/end         the exit status or signal with which the node's latest process ended
  *   DIR/node-N/lost        those of its ends that were unexpected; see local_check_none_lost
  *   DIR/node-N/sent-*      marks that local_signal has asked the latest process to end
- *   DIR/secrets.key        for an open cluster without an archive's key, the secrets-key-file of all nodes
- *   DIR/security           for a secure cluster, the files that `flotilla init` writes
+ *   DIR/console            the port of `flotilla local console`, which locks this file; console.log has its
+ * output DIR/secrets.key        for an open cluster without an archive's key, the secrets-key-file of all
+ * nodes DIR/security           for a secure cluster, the files that `flotilla init` writes
  *
  * Node ids are 1 to `count`; those above `founders` have joined later. Each node runs in its own session and
  * outlives the shell that started it. A function that returns false describes the failure in `error`. */
@@ -118,8 +119,8 @@ bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms);
  * replicas may still be catching up. Returns false if a node exits, or after `timeout_ms` without progress.
  */
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
-/* Stops all nodes with SIGTERM, followed by SIGKILL after `timeout_ms`. With `now`, sends SIGKILL
- * immediately. */
+/* Stops the console, and all nodes with SIGTERM, followed by SIGKILL after `timeout_ms`. With `now`, sends
+ * SIGKILL immediately. */
 bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms);
 /* Kills all nodes and removes the cluster's files. Also removes the directory if it is then empty. */
 bool local_destroy(struct local_cluster *c);
@@ -129,7 +130,12 @@ void local_program(const char *name, char *out, size_t size);
 /* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". It omits
  * retired nodes, and those that do not fit. */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);
-/* Writes the address of the console on the first running node. Returns false if no node is running. */
+/* Starts `flotilla local console` in the background, unless it is running, and waits until it listens. The
+ * nodes must be on 127.0.0.1. It ends with local_stop, with the directory, and when it has neither nodes nor
+ * users. For an `owned` cluster, it and the nodes that it restarts also end with the calling thread. */
+bool local_start_console(struct local_cluster *c);
+/* Writes the address of that console, or else of the first running node. Returns false if there is neither.
+ */
 bool local_console_url(const struct local_cluster *c, char *out, size_t size);
 /* Runs `flotilla local traffic` in the background, with its output in DIR/traffic.log. */
 bool local_start_traffic(struct local_cluster *c, pid_t *pid);

@@ -23,6 +23,23 @@ bool local_last_line(const struct local_cluster *c, unsigned id, const char *fil
 void local_clear_end(const struct local_cluster *c, unsigned id);
 void local_expect_end(const struct local_cluster *c, unsigned id, int signal);
 void local_record_end(const struct local_cluster *c, unsigned id, const siginfo_t *end);
+const char *local_state_name(const struct local_node *n, enum local_state state);
+/* Writes the address of the node's HTTP port, with a final slash. */
+void local_node_url(const struct local_cluster *c, const struct local_node *n, char *out, size_t size);
+/* Sends a signal that ends the node, and resumes it if it is frozen. Succeeds if the node is down already. */
+bool local_terminate(struct local_cluster *c, unsigned id, int signal);
+/* Runs a program in a forked child, in its own session, with its output in `log` and no other open file.
+ * If it is `owned`, it is killed when the thread of the process `owner` that has forked it exits. */
+_Noreturn void local_exec(char **arguments, const char *log, bool owned, pid_t owner);
+
+#define LOCAL_CONSOLE_FILE "console"
+#define LOCAL_CONSOLE_LOG  "console.log"
+/* Makes this process the cluster's console, and exits when that ends. Returns only after a failure. `port` 0
+ * selects the previous port, or any. */
+bool local_serve_console(struct local_cluster *c, uint16_t port);
+/* Ends the console's process, if there is one, and waits for that. */
+void local_stop_console(const struct local_cluster *c);
+
 void local_make_parents(const char *path);
 /* Removes a file, or a directory with its contents. Returns false and sets errno if something remains. */
 bool local_remove_tree(const char *path);

@@ -105,6 +105,14 @@ enum local_state local_node_state(const struct local_cluster *c, unsigned id, pi
     return p.state == 'T' || p.state == 't' ? LOCAL_PAUSED : LOCAL_RUNNING;
 }
 
+const char *local_state_name(const struct local_node *n, enum local_state state)
+{
+    return state == LOCAL_RUNNING  ? "running"
+           : state == LOCAL_PAUSED ? "paused"
+           : n->is_retired         ? "retired"
+                                   : "down";
+}
+
 /* ---- starting ---- */
 
 void local_program(const char *name, char *out, size_t size)
@@ -260,7 +268,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     }
 }
 
-static _Noreturn void exec_node(char **arguments, const char *log, bool owned, pid_t owner)
+_Noreturn void local_exec(char **arguments, const char *log, bool owned, pid_t owner)
 {
     sigset_t none;
     sigemptyset(&none);
@@ -293,7 +301,7 @@ static _Noreturn void watch_node(const struct local_cluster *c, unsigned id, cha
     setsid();
     pid_t pid = fork();
     if (pid == 0) {
-        exec_node(arguments, log, false, 0);
+        local_exec(arguments, log, false, 0);
     }
     pid = pid < 0 ? -errno : pid;
     prctl(PR_SET_NAME, "flotilla-watch");
@@ -317,7 +325,7 @@ static pid_t spawn_node(const struct local_cluster *c, unsigned id, char **argum
     int report[2];
     if (c->owned) {
         if ((pid = fork()) == 0) {
-            exec_node(arguments, log, true, self);
+            local_exec(arguments, log, true, self);
         }
         return pid < 0 ? -errno : pid;
     }
@@ -407,7 +415,7 @@ bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms)
     return true;
 }
 
-static bool terminate_node(struct local_cluster *c, unsigned id, int signal)
+bool local_terminate(struct local_cluster *c, unsigned id, int signal)
 {
     enum local_state state = local_node_state(c, id, NULL);
     if (state == LOCAL_PAUSED) {
@@ -419,12 +427,13 @@ static bool terminate_node(struct local_cluster *c, unsigned id, int signal)
 bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms)
 {
     bool ok = true;
+    local_stop_console(c); /* It goes first, because it can restart a node. */
     for (unsigned id = 1; id <= c->count; id++) {
-        ok = terminate_node(c, id, now ? SIGKILL : SIGTERM) && ok;
+        ok = local_terminate(c, id, now ? SIGKILL : SIGTERM) && ok;
     }
     for (unsigned id = 1; ok && id <= c->count; id++) {
         ok = local_wait_down(c, id, timeout_ms) ||
-             (terminate_node(c, id, SIGKILL) && local_wait_down(c, id, timeout_ms));
+             (local_terminate(c, id, SIGKILL) && local_wait_down(c, id, timeout_ms));
     }
     return ok;
 }

@@ -276,19 +276,7 @@ bool local_scratch_kept(struct local_cluster *c, unsigned count)
     return start_scratch(c, count, 0, false, false);
 }
 
-/* ---- the console, and traffic to show in it ---- */
-
-bool local_console_url(const struct local_cluster *c, char *out, size_t size)
-{
-    for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
-        if (local_node_state(c, n->id, NULL) == LOCAL_RUNNING) {
-            snprintf(out, size, "%s://%s:%u/", c->secure ? "https" : "http", n->host,
-                     local_port(n, PROTOCOL_HTTP));
-            return true;
-        }
-    }
-    return false;
-}
+/* ---- traffic to show in the console ---- */
 
 bool local_start_traffic(struct local_cluster *c, pid_t *pid)
 {
@@ -348,12 +336,13 @@ bool local_destroy(struct local_cluster *c)
         local_security_path(c, "", path, sizeof(path));
         ok = remove_tree(c, path);
     }
-    snprintf(path, sizeof(path), "%s/" TRAFFIC_LOG, c->directory);
-    ok = ok && remove_tree(c, path);
-    snprintf(path, sizeof(path), "%s/" SECRETS_KEY_FILE, c->directory);
-    ok = ok && remove_tree(c, path);
-    snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
-    if (!ok || !remove_tree(c, path)) {
+    static const char *const files[] = {TRAFFIC_LOG, LOCAL_CONSOLE_FILE, LOCAL_CONSOLE_LOG, SECRETS_KEY_FILE,
+                                        "cluster.json"};
+    for (size_t i = 0; ok && i < CLI_COUNT(files); i++) {
+        snprintf(path, sizeof(path), "%s/%s", c->directory, files[i]);
+        ok = remove_tree(c, path);
+    }
+    if (!ok) {
         return false;
     }
     return rmdir(c->directory) == 0 || errno == ENOTEMPTY || errno == EEXIST ||

@@ -26,7 +26,8 @@ export function ask(form) {
   redraw();
 }
 
-function notify(text) {
+/** Shows a short notice. */
+export function notify(text) {
   notice = text;
   clearTimeout(noticeTimer);
   if (text) noticeTimer = setTimeout(() => notify(''), NOTICE_MS);

@@ -12,6 +12,7 @@ export const session = {
   user: null, // The user of the last session that this page has had, even if that has ended.
   offersSingleSignOn: false,
   error: null, // The failure of a login or a logout.
+  isLocal: false, // True if `flotilla local console` serves the page.
   changes: 0, // Counts the requests that may have changed something. Resources reload when it rises.
 };
 
@@ -63,7 +64,9 @@ export async function request(method, url, options = {}) {
     throw new ApiError(400, 'invalid_argument', 'A browser cannot address the names . and ..; use the flotilla command.');
   const { response, text } = await exchange(method, url, options);
   const result = /json/.test(response.headers.get('Content-Type')) && text ? JSON.parse(text) : null;
+  session.isLocal = response.headers.has('Flotilla-Local');
   if (response.ok) return result;
+  if (result?.code === 'unreachable') throw new ApiError(0, result.code, result.detail);
   if (response.status === 401) {
     outageAuthorization = undefined;
     if (!session.needsLogin) refreshSession();
@@ -118,11 +121,11 @@ async function startSession(url, options) {
   adoptSession(user);
 }
 
+export const basicAuthorization = (user, password) => `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
+
 /** Exchanges a token, or a user and a password, for the cookie. */
-export function logIn({ user, password, token }) {
-  const basic = btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)));
-  return startSession('/auth/session', { authorization: token ? `Bearer ${token}` : `Basic ${basic}` });
-}
+export const logIn = ({ user, password, token }) =>
+  startSession('/auth/session', { authorization: token ? `Bearer ${token}` : basicAuthorization(user, password) });
 
 /** Leaves for the identity provider, which returns to this page with a code. */
 export async function beginSingleSignOn() {

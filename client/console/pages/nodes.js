@@ -1,8 +1,9 @@
 // The list of nodes, and one node.
 import { AlertList } from '../components/alerts.js';
 import { ask } from '../components/dialog.js';
+import { NodeControls } from '../components/local.js';
 import { dataTable, emptyState, errorNote, keyFigure, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
-import { change, path } from '../core/api.js';
+import { change, path, session } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { link, manualLink, route } from '../core/route.js';
@@ -29,7 +30,7 @@ function coresLine({ cores, wanted_cores: wanted = cores, utilization }) {
 export const NodeTable = component(props => {
   const usage = resource(() => 'nodes', { everyMs: 2000 });
   return () => dataTable({
-    columns: 'Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime',
+    columns: `Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime${session.isLocal ? ', Actions' : ''}`,
     rows: props.cluster.nodes.map(node => withUsage(node, usage)),
     cells: row => html`
       <td><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a><br><small class="muted">${row.version.split('/').pop()}</small></td>
@@ -40,7 +41,8 @@ export const NodeTable = component(props => {
       <td class="number">${fmt.count(row.leaders)}</td>
       <td class="number">${fmt.count(row.replicas)}</td>
       <td class="number">${fmt.count(row.connections)}</td>
-      <td class="number">${fmt.duration(row.uptime_ms)}</td>`,
+      <td class="number">${fmt.duration(row.uptime_ms)}</td>
+      ${session.isLocal && html`<td>${NodeControls({ id: row.id })}</td>`}`,
   });
 });
 
@@ -163,8 +165,9 @@ export const NodePage = component(({ name }) => {
   return () => {
     const node = current();
     return html`
-      ${pageHeader({ parent: 'Nodes', title: `Node ${name}`, summary: node && !cluster.error && summary(node) }, node?.alive && html`
-        <button onclick=${() => (node.draining ? askToUndrain : askToDrain)(node.id)}>${node.draining ? 'Undrain' : 'Drain'}</button>`)}
+      ${pageHeader({ parent: 'Nodes', title: `Node ${name}`, summary: node && !cluster.error && summary(node) }, html`
+        ${NodeControls({ id: Number(name) })}
+        ${node?.alive && html`<button onclick=${() => (node.draining ? askToUndrain : askToDrain)(node.id)}>${node.draining ? 'Undrain' : 'Drain'}</button>`}`)}
       ${whenLoaded(cluster, ({ problems }) => (node ? content(withUsage(node, usage), problems) : emptyState('There is no such node', 'It may have left the cluster.')))}`;
   };
 });
