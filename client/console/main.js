@@ -14,6 +14,7 @@ import { Backup, modeBanner } from './pages/backup.js';
 import { Connections } from './pages/connections.js';
 import { Definitions } from './pages/definitions.js';
 import { Docs } from './pages/docs.js';
+import { Events } from './pages/events.js';
 import { Exchange, Exchanges } from './pages/exchanges.js';
 import { Flows } from './pages/flows.js';
 import { Group, Groups } from './pages/groups.js';
@@ -40,6 +41,7 @@ const SECTIONS = Object.freeze([
   { id: 'flows', title: 'Flows', index: Flows },
   { id: 'trace', title: 'Trace', index: Trace, item: Trace },
   { id: 'nodes', title: 'Nodes', index: Nodes, item: NodePage },
+  { id: 'events', title: 'Events', index: Events },
   { id: 'connections', title: 'Connections', index: Connections },
   { id: 'limits', title: 'Limits', index: Limits },
   { id: 'definitions', title: 'Definitions', index: Definitions },

@@ -27,7 +27,7 @@ from tls_node import TlsNode
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "connections", "limits", "definitions", "backup", "losses", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "events", "connections", "limits", "definitions", "backup", "losses", "access", "docs"]
 
 
 def quote(name):

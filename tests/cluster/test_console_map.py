@@ -178,7 +178,7 @@ def test_rights():
         for name in "visible", "secret":
             c.tool("topic", "create", name, "--partitions", "1")
             c.tool("queue", "create", name + "-jobs")
-        c.tool("user", "create", "ada", "--password-stdin", input="correct horse")
+        c.tool("user", "create", "ada", "--new-password-file", "/dev/stdin", input="correct horse")
         c.tool("acl", "grant", "ada", "--cluster", "--operation", "monitor")
         c.tool("acl", "grant", "ada", "--topic", "visible", "--operation", "describe")
         c.tool("acl", "grant", "ada", "--queue", "visible-jobs", "--operation", "describe")

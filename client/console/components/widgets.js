@@ -15,6 +15,7 @@ const ICONS = {
   flows: 'M2 9h6v6H2zM16 3h6v6h-6zM16 15h6v6h-6zM8 12h4M16 6h-4v12h4',
   trace: 'M10 17a7 7 0 100-14 7 7 0 000 14zM15 15l6 6',
   nodes: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01',
+  events: 'M5 21V4M5 5h13l-3 4 3 4H5',
   connections: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 01-12 0zM12 17v4',
   limits: 'M5 19a9 9 0 1114 0M12 14l4-5',
   definitions: 'M4 4h16v16H4zM12 7v6M9 10h6M9 16h6',
