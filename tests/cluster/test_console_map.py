@@ -112,7 +112,7 @@ def check_replica_behind(tab):
 def check_minority_does_not_guess(c, tab):
     with c.frozen(2), c.frozen(3):
         tab.shows("Node 1 reaches no majority")
-        expect(box(tab, 3)).to_contain_text(re.compile(r"unreachable\s*Leads – of"))
+        expect(box(tab, 3)).to_contain_text(re.compile(r"unreachable\s*– leaders"))
         expect(cell(box(tab, 1), "Topic orders, partition 1: Unknown")).to_be_visible()
 
 

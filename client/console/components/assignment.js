@@ -40,7 +40,7 @@ function layOut(group) {
 }
 
 function lane({ member, cells }, { partitions, topics }) {
-  const size = partitions.size <= 96 ? 'wide' : cellSize(partitions.size / 8), isNamed = topics <= NAMED_ROWS_MAX;
+  const size = partitions.size <= 96 ? 'wide' : cellSize(partitions.size / 8), isNamed = topics > 1 && topics <= NAMED_ROWS_MAX;
   const held = cells.filter(({ state }) => state !== 'arriving').map(cell => cell.partition), name = member?.name ?? 'Unassigned';
   const cell = ({ partition: p, state }) => html`
     <a key=${keyOf(p)} class="cell ${state}" data-cell=${keyOf(p)} href=${link('topics', p.topic, { partition: p.partition })} tabindex="-1"
@@ -76,7 +76,9 @@ export const Assignment = component(props => {
     return lanes.length > 0 && html`
       <section class="stack map" aria-label="Assignment">
         <div class="section-header">
-          <h2>Members and partitions ${isRebalancing(props.group) && html`<span class="badge info" role="status">rebalancing</span>`}</h2>
+          <h2>Members and partitions
+            ${layout.topics === 1 && html`<span class="muted">of ${props.group.partitions[0].topic}</span>`}
+            ${isRebalancing(props.group) && html`<span class="badge info" role="status">rebalancing</span>`}</h2>
           ${lanes.length > limit && html`<button onclick=${() => { limit = Infinity; }}>Show all ${fmt.count(lanes.length)} members</button>`}
         </div>
         ${draw('card flush', drawLanes(layout, limit), key => details(partitions.get(key), readers.get(key)))}

@@ -10,6 +10,7 @@ import { errorNote, loading, SearchBox } from './widgets.js';
 
 const NAMED_ROWS_MAX = 4; // More topics than this share one row, and so do more queues.
 const STATES = { leader: 'Leader', follower: 'Follower', behind: 'Behind', leaderless: 'No leader', offline: 'Offline', unknown: 'Unknown' };
+const DENSE_ORDER = ['leaderless', 'unknown', 'behind', 'leader', 'follower', 'offline'];
 const KINDS = ['Topics', 'Queues', 'Not visible to you', 'Internal'];
 const [TOPIC, QUEUE, HIDDEN, INTERNAL] = KINDS;
 
@@ -41,12 +42,14 @@ function nodeCells(node, partitions, map, { namedKinds, size }) {
     return html`<a key=${p.key} class="cell ${state}" data-cell=${p.key} href=${p.item.href} tabindex="-1" role=${!p.item.href && 'img'}
                    aria-label="${p.item.title}, partition ${p.partition}: ${STATES[state]}">${isNumbered && p.partition}</a>`;
   };
+  // Hundreds of cells in the order of their numbers form a restless pattern. In the order of their states, they read like a bar.
+  const rank = p => (['small', 'tiny'].includes(size) ? DENSE_ORDER.indexOf(replicaState(p, node, map)) : 0);
   const row = ([key, own]) => {
     const { item } = own[0], isNumbered = size === 'large' && hasOwnRow(item);
     return html`
       <div key=${key} class="cell-row">
         <small>${hasOwnRow(item) ? [item.name, item.kind === QUEUE && html` <span class="muted">queue</span>`] : html`<span class="muted">${item.kind}</span>`}</small>
-        <div class="cells ${size === 'large' && !isNumbered ? 'medium' : size}">${own.map(p => cell(p, isNumbered))}</div>
+        <div class="cells ${size === 'large' && !isNumbered ? 'medium' : size}">${own.sort((a, b) => rank(a) - rank(b)).map(p => cell(p, isNumbered))}</div>
       </div>`;
   };
   const rows = Map.groupBy(partitions, ({ item }) => (hasOwnRow(item) ? item.key : item.kind));
@@ -72,17 +75,17 @@ function layOut(text) {
 }
 
 function nodeBox(node, map, cells) {
-  const { id, alive, leaders, replicas, behind } = node;
+  const { id, alive, replicas, behind } = node, leads = map.isolated && !alive ? undefined : node.leaders;
   const [tone, state] = !alive ? ['bad', map.isolated ? 'unreachable' : 'down'] : map.isolated ? ['bad', 'no majority']
     : behind ? ['warn', `${fmt.count(behind)} behind`] : ['good', 'up'];
   return html`
-    <div key=${id} class="box ${tone} ${!alive && 'lost'}" role="group" aria-label="Node ${id}" data-box=${id} data-node=${id} data-leads=${leaders}>
+    <div key=${id} class="box ${tone} ${!alive && 'lost'}" role="group" aria-label="Node ${id}" data-box=${id} data-node=${id} data-leads=${leads}>
       <div class="box-header">
         <a href=${link('nodes', id)}><b>Node ${id}</b></a>
         ${id === map.controller && html`<small class="muted">controller</small>`}
         <span class="badge ${tone}">${state}</span>
       </div>
-      <p class="muted">Leads <b>${fmt.count(map.isolated && !alive ? NaN : leaders)}</b> of its ${fmt.count(replicas)} partition${replicas !== 1 && 's'}</p>
+      <p class="muted"><b>${fmt.plural(leads, 'leader')}</b> · ${fmt.plural(replicas, 'replica')}</p>
       ${cells}
       <div class="box-controls">${NodeControls({ id })}</div>
     </div>`;
