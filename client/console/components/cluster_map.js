@@ -43,7 +43,8 @@ function nodeCells(node, partitions, map, { namedKinds, size }) {
                    aria-label="${p.item.title}, partition ${p.partition}: ${STATES[state]}">${isNumbered && p.partition}</a>`;
   };
   // Hundreds of cells in the order of their numbers form a restless pattern. In the order of their states, they read like a bar.
-  const rank = p => (['small', 'tiny'].includes(size) ? DENSE_ORDER.indexOf(replicaState(p, node, map)) : 0);
+  // Within a state, the partitions that prefer this node come first, so that a failover extends the bar at its end.
+  const rank = p => (['small', 'tiny'].includes(size) ? 2 * DENSE_ORDER.indexOf(replicaState(p, node, map)) + (p.replicas[0] !== node.id) : 0);
   const row = ([key, own]) => {
     const { item } = own[0], isNumbered = size === 'large' && hasOwnRow(item);
     return html`
