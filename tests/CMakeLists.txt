@@ -366,9 +366,9 @@ endforeach()
 add_dependencies(disk_fault clock_fault)
 
 set(LONG_CLUSTER_TESTS
-    address_change alerts amplification apply audit_log backup_commands balance bench blocked_consumer bucket bundle catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
+    address_change alerts amplification apply audit_log backup_commands balance bench blocked_consumer bucket bundle catchup cli console console_failover console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
     drill_copy encoded_messages erasure forgery freeze groups holes host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
-    kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
+    kill leave local_console many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
     queue_limits reassign receivers remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener steady_bench testssl token_roles trace users_and_acls wal
     text_search wal_cost webhook_faults)
 set(HEAVY_CLUSTER_TESTS amplification demo demo_keep instructions many_partitions memory queue_limits remote_storage site_loss steady_bench wal_cost)

@@ -3,6 +3,7 @@
 //
 // Invariant: data reaches the page only as text or as an encoded part of a link.
 import { dialogHost } from './components/dialog.js';
+import { Failover, movedNote } from './components/failover.js';
 import { emptyState, errorNote, icon } from './components/widgets.js';
 import { logOut, resumeSession, session } from './core/api.js';
 import { resource } from './core/resource.js';
@@ -81,10 +82,9 @@ const Shell = component(() => {
         </nav>
       </aside>
       <main ref=${node => { main = node; }} tabindex="-1" class="stack">
-        ${me.error && !me.error.status ? html`
-          <p class="note bad" role="alert">
-            The node that serves this console does not respond, so this page is out of date. The console keeps trying. Every other node serves it too.
-          </p>` : !me.data && errorNote(me.error)}
+        ${movedNote()}
+        ${Failover({ isLost: me.error?.status === 0, isUnverified: me.error?.status === 503 && !me.data })}
+        ${me.error?.status > 0 && !me.data && errorNote(me.error)}
         ${me.error?.code === 'not_ready' && html`
           <p class="note warn">
             This node may not know your login, because it is cut off or was restored.

@@ -29,13 +29,19 @@ class Console:
     """A browser tab. It finds elements by their roles and labels, as a screen reader does."""
 
     def __init__(self, page, url):
-        self.page, self.url, self.faults = page, url, []
+        self.page, self.url, self.faults, self.others = page, url, [], []
         self.main, self.dialog = page.get_by_role("main"), page.get_by_role("dialog")
         page.on("pageerror", lambda error: self.faults.append(error.stack))
         page.on("console", self.check_log_message)
         page.add_init_script("""addEventListener('securitypolicyviolation',
             event => console.error(`violation of ${event.violatedDirective} at ${event.sourceFile}:${event.lineNumber}`))""")
-        page.on("request", lambda r: r.url.startswith(url) or self.faults.append("request to " + r.url))
+        page.on("request", self.check_request)
+
+    def check_request(self, request):
+        """Allows only the page's own address, and the nodes in `others`, to which it may move."""
+        is_probe = request.frame.parent_frame and request.url.endswith("/livez")
+        if not is_probe and not request.url.startswith((self.url, *self.others)):
+            self.faults.append("request to " + request.url)
 
     def check_log_message(self, message):
         if message.type == "error" and not message.text.startswith("Failed to load resource"):

@@ -135,6 +135,7 @@ def test_story():
         tab.shows("Node 2 is down")
         c.local("restart", "2")
         report_delay(tab, "All 3 nodes are up")
+        tab.page.route("**/livez", lambda route: route.abort())  # The browser reaches no other node, so the page stays.
         c.local("kill", "1")
         tab.shows("The node that serves this console does not respond")
         tab.shows("The state of the cluster is unknown")
@@ -176,6 +177,7 @@ def test_nodes():
         tab.shows("Do not stop node 3 now")
         c.local("restart", "2")
         tab.shows("Node 3 can be stopped")
+        tab.page.route("**/livez", lambda route: route.abort())
         c.local("kill", "1")
         expect(tab.main).not_to_contain_text("can be stopped")
 

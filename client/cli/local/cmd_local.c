@@ -563,6 +563,9 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    if (local_has_had_console(&t.cluster)) {
+        start_console(self, &t.cluster); /* It has ended if all nodes were down. */
+    }
     printf("restarted node %u\n", t.node);
     return CLI_OK;
 }

@@ -111,6 +111,13 @@ bool local_start_console(struct local_cluster *c)
     return true;
 }
 
+bool local_has_had_console(const struct local_cluster *c)
+{
+    uint16_t port = 0;
+    (void)find_console(c, LOCK_OWNER, &port);
+    return port != 0;
+}
+
 void local_stop_console(const struct local_cluster *c)
 {
     const uint64_t start_ns = cli_now_ns();

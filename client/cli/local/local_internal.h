@@ -37,6 +37,7 @@ _Noreturn void local_exec(char **arguments, const char *log, bool owned, pid_t o
 /* Makes this process the cluster's console, and exits when that ends. Returns only after a failure. `port` 0
  * selects the previous port, or any. */
 bool local_serve_console(struct local_cluster *c, uint16_t port);
+bool local_has_had_console(const struct local_cluster *c);
 /* Ends the console's process, if there is one, and waits for that. */
 void local_stop_console(const struct local_cluster *c);
 

@@ -11,10 +11,14 @@ function apply() {
   redraw();
 }
 
-export function toggleTheme() {
-  localStorage.setItem(KEY, theme.name === 'dark' ? 'light' : 'dark');
+export const chosenTheme = () => localStorage.getItem(KEY);
+
+export function chooseTheme(name) {
+  localStorage.setItem(KEY, name);
   apply();
 }
+
+export const toggleTheme = () => chooseTheme(theme.name === 'dark' ? 'light' : 'dark');
 
 /** Returns the current value of a color in console.css. */
 export const color = name => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`);

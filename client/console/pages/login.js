@@ -1,4 +1,5 @@
 // The login of a secure cluster.
+import { movedNote } from '../components/failover.js';
 import { errorNote } from '../components/widgets.js';
 import { beginSingleSignOn, logIn, session } from '../core/api.js';
 import { bind, component, html } from '../core/view.js';
@@ -22,6 +23,7 @@ export const Login = component(() => {
     <main class="login" ref=${node => node.querySelector('input').focus()}>
       <form class="card stack" onsubmit=${submit}>
         <h1 class="brand"><img src="console/icon.svg" alt="">Log in to Flotilla</h1>
+        ${movedNote()}
         ${session.user && html`<p class="note warn">Your login is no longer valid. It has expired or was logged out, or your password has changed.</p>`}
         ${session.offersSingleSignOn && html`
           <button type="button" class="primary" disabled=${busy} onclick=${() => attempt(beginSingleSignOn())}>Log in with single sign-on</button>`}

@@ -12,6 +12,11 @@
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 /* The manual's drawings have their styles inside, and load nothing. */
 #define DRAWING_POLICY "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
+/* The frame that finds another node for the page (client/console/probe.js). The sandbox gives it an origin of
+ * its own, so the page cannot borrow this policy. */
+#define PROBE_POLICY                                                                                         \
+    "sandbox allow-scripts; default-src 'none'; script-src 'self'; "                                         \
+    "connect-src http://*:*/livez https://*:*/livez; frame-ancestors 'self'"
 
 static const char *content_type(const char *name)
 {
@@ -56,7 +61,9 @@ void console_serve(const struct console_file *files, const struct http_request *
     http_add_header(response, "Cache-Control", "no-cache");
     http_add_header(response, "ETag", tag);
     http_add_header(response, "Content-Security-Policy",
-                    strcmp(response->content_type, "image/svg+xml") == 0 ? DRAWING_POLICY : SECURITY_POLICY);
+                    strcmp(response->content_type, "image/svg+xml") == 0 ? DRAWING_POLICY
+                    : strcmp(file->name, "probe.html") == 0              ? PROBE_POLICY
+                                                                         : SECURITY_POLICY);
     http_add_header(response, "Referrer-Policy", "same-origin");
     if (request->if_none_match != NULL && strstr(request->if_none_match, tag) != NULL)
         response->status = 304;
