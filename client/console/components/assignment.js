@@ -6,7 +6,7 @@ import { board, cellArea, cellLegend, cellSize } from './board.js';
 
 const LANES_SHOWN = 12;
 const NAMED_ROWS_MAX = 4; // With more topics, only the tooltips name them.
-const BEHIND_MS = 60000;
+const BEHIND_MS = 30e3;
 const STATES = { owned: 'Assigned', behind: 'Falls behind', leaving: 'Being handed over', arriving: 'Awaited', unassigned: 'Unassigned' };
 
 const keyOf = ({ topic, partition }) => `${topic}/${partition}`;
