@@ -103,7 +103,7 @@ def check_proxy(c, api):
     assert api.send("POST", "/v1/topics", b" " * (33 << 20))[0] == 413
     with Stream(api, "t") as stream:
         stream.next_event()
-        api("POST", "/topics/t/records", {"records": [{"value": "x" * 300000}]})
+        api("POST", "/topics/t/records", {"value": "x" * 300000})
         assert stream.take(1)[0]["offset"] == 0
 
 
@@ -198,7 +198,25 @@ def test_end():
             os.kill(node, signal.SIGTERM)
 
 
+def test_owned():
+    """A console that ends with its parent thread, as that of a demo does, takes the nodes along that it has restarted."""
+    def restart_node():
+        process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", "flotilla", "local", "console", "--dir", c.directory], stdout=subprocess.PIPE)
+        assert process.stdout.readline()
+        before = c.pid(1)
+        assert press(connect(c), 1, "restart") == 200
+        eventually(lambda: c.pid(1) not in (0, before))
+        return process
+
+    with cluster("--nodes", "1") as c:
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            process = pool.submit(restart_node).result()
+            assert states(c) == ["running"]
+        assert process.wait(30) == -signal.SIGKILL
+        eventually(lambda: states(c) == ["down"])
+
+
 if __name__ == "__main__":
-    for case in sys.argv[2:] or ["open", "secure", "end"]:
+    for case in sys.argv[2:] or ["open", "secure", "end", "owned"]:
         globals()["test_" + case]()
         print("passed:", case, flush=True)

@@ -4,7 +4,7 @@ import { EventList } from '../components/cluster_events.js';
 import { ask } from '../components/dialog.js';
 import { NodeControls } from '../components/local.js';
 import { dataTable, emptyState, errorNote, keyFigure, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
-import { change, path, session } from '../core/api.js';
+import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { link, manualLink, route } from '../core/route.js';
@@ -31,19 +31,18 @@ function coresLine({ cores, wanted_cores: wanted = cores, utilization }) {
 export const NodeTable = component(props => {
   const usage = resource(() => 'nodes', { everyMs: 2000 });
   return () => dataTable({
-    columns: `Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime${session.isLocal ? ', Actions' : ''}`,
+    columns: 'Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime',
     rows: props.cluster.nodes.map(node => withUsage(node, usage)),
     cells: row => html`
       <td><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a><br><small class="muted">${row.version.split('/').pop()}</small></td>
-      <td>${stateBadges(row, props.cluster)}${coresLine(row)}</td>
+      <td>${stateBadges(row, props.cluster)}${coresLine(row)}${NodeControls({ id: row.id })}</td>
       <td>${row.host} <span class="muted">${row.rack}</span></td>
       <td>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
       <td>${usageBar(row.memory_bytes, row.memory_budget_bytes)}</td>
       <td class="number">${fmt.count(row.leaders)}</td>
       <td class="number">${fmt.count(row.replicas)}</td>
       <td class="number">${fmt.count(row.connections)}</td>
-      <td class="number">${fmt.duration(row.uptime_ms)}</td>
-      ${session.isLocal && html`<td>${NodeControls({ id: row.id })}</td>`}`,
+      <td class="number">${fmt.duration(row.uptime_ms)}</td>`,
   });
 });
 
