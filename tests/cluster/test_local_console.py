@@ -109,9 +109,10 @@ def check_proxy(c, api):
 
 def check_frozen_node(c, api):
     """The node freezes with a request in flight. A read continues on another node, and a write is not repeated."""
+    api("POST", "/topics", {"name": "empty", "partitions": 1})
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        for request, expected in [(("GET", "/v1/topics/t/partitions/0/records?offset=1&wait_ms=3000"), 200),
-                                  (("POST", "/v1/queues/q/receive", b'{"wait_ms": 20000}'), 502)]:
+        for request, expected in [(("GET", "/v1/topics/empty/partitions/0/records?offset=0&wait_ms=3000"), 200),
+                                  (("POST", "/v1/queues/q/receive", b'{"wait_ms": 10000}'), 502)]:
             eventually(lambda: not proxy_sockets(c))
             pending = pool.submit(api.send, *request)
             eventually(lambda: proxy_sockets(c))
@@ -120,6 +121,26 @@ def check_frozen_node(c, api):
                 status, _, body = pending.result()
                 assert status == expected and (status == 200 or b"may have taken effect" in body), (status, body)
                 assert api("GET", "/whoami")
+
+
+def check_closed_port(c, api):
+    """A node that is starting has a process, but refuses connections. A write then goes to another node."""
+    def can_write():
+        status, _, body = api.send("POST", "/v1/topics/t/records", b'{"value": "v"}')
+        assert b"may have taken effect" not in body
+        return status < 300
+
+    path = c.directory + "/cluster.json"
+    with open(path) as file:
+        original = file.read()
+    for closed in [(1, 2, 3), (1, 2), (1, 2, 3), (2, 3), ()]:
+        layout = json.loads(original)
+        for node in closed:
+            layout["nodes"][node - 1]["http_port"] = 1
+        with open(path + ".new", "w") as file:
+            json.dump(layout, file)
+        os.rename(path + ".new", path)
+        eventually(lambda: can_write() == (len(closed) < 3))
 
 
 def check_buttons(c, api):
@@ -145,7 +166,7 @@ def test_open():
         assert api.address not in c.addresses and c.environment["FLOTILLA_HTTP"] == "http://" + c.addresses[0]
         api("POST", "/topics", {"name": "t", "partitions": 1})
         api("PUT", "/queues/q", {})
-        for check in check_attacks, check_proxy, check_frozen_node, check_buttons:
+        for check in check_attacks, check_proxy, check_closed_port, check_frozen_node, check_buttons:
             check(c, api)
 
 
