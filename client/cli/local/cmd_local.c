@@ -679,8 +679,8 @@ static int console(const struct cli_command *self, int argc, char **argv)
     int64_t port = 0;
     const struct cli_option options[] = {
         directory_option(&directory),
-        {"port", 'p', CLI_NUMBER, &port, "PORT", "port on 127.0.0.1 (default: as before, or a free one)",
-         1024, 65535},
+        {"port", 0, CLI_NUMBER, &port, "PORT", "port on 127.0.0.1 (default: as before, or a free one)", 1024,
+         65535},
     };
     char **rest = NULL;
     int count = 0;
