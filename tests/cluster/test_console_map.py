@@ -117,9 +117,9 @@ def check_minority_does_not_guess(c, tab):
 
 
 def test_map():
-    with cluster("--cores", "2") as c, console("http://" + c.addresses[0]) as tab:
-        api = Client(c.addresses[0])
-        for name, assignment in {"orders": [[1, 2, 3], [2, 3, 1], [3, 1, 2]], "solo": [[2], [1]], "pair": [[1, 3], [1, 2, 3]]}.items():
+    with cluster("--cores", "2") as c, console(c.environment["FLOTILLA_HTTP"]) as tab:
+        api = Client(tab.url.removeprefix("http://"))
+        for name, assignment in {"orders": [[1, 2, 3], [2, 3, 1], [3, 1, 2]], "solo": [[2], [1]], "pair": [[1, 3], [1, 2]]}.items():
             api("POST", "/topics", {"name": name, "assignment": [{"replicas": replicas} for replicas in assignment]})
         c.tool("queue", "create", "mail")
         tab.page.add_init_script(RECORD_ANIMATIONS)
