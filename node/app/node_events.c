@@ -4,6 +4,7 @@
 #include "node/app/module.h"
 #include "node/app/node_internal.h"
 #include "node/consensus/recovery_set_aside.h"
+#include "node/monitor/monitor.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/service/assembly/assembly.h"
@@ -76,6 +77,7 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
     if (n->service.transaction_runtime != NULL)
         transaction_runtime_leader_changed(n->service.transaction_runtime, group_id);
     service_leader_changed(&n->service, group_id);
+    monitor_leader_changed(n->monitoring.monitor, group_id, node_id);
     if (n->serves_queues)
         queue_router_leader_changed(n->service.queue_router, group_id);
     if (n->webhooks != NULL)

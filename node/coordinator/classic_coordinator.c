@@ -126,6 +126,11 @@ static void log_event(void *data, const char *group, const char *member_id, cons
                         members);
 }
 
+static void rebalanced(void *data, const char *group, size_t members, uint64_t duration_ms)
+{
+    groups_note_rebalance(((struct classic_coordinator *)data)->service, group, members, duration_ms);
+}
+
 static void new_id(void *data, const char *prefix, char *out, size_t size)
 {
     struct classic_coordinator *c = data;
@@ -153,6 +158,7 @@ static const struct classic_effects effects = {.replicate = replicate,
                                                .joined = joined,
                                                .synced = synced,
                                                .log_event = log_event,
+                                               .rebalanced = rebalanced,
                                                .new_id = new_id,
                                                .wall_ms = wall_ms,
                                                .topics = topics};

@@ -150,6 +150,11 @@ static void polled(void *data, struct engine_poll *poll, int status, const char 
     o->polled(o->data, poll, status, message);
 }
 
+static void rebalanced(void *data, const char *group, size_t members, uint64_t duration_ms)
+{
+    groups_note_rebalance(((struct group_coordinator *)data)->service, group, members, duration_ms);
+}
+
 static void log_event(void *data, const struct engine_log_event *n)
 {
     struct group_coordinator *c = data;
@@ -199,6 +204,7 @@ static const struct engine_effects effects = {.replicate = replicate,
                                               .respond = respond,
                                               .push = push,
                                               .log_event = log_event,
+                                              .rebalanced = rebalanced,
                                               .should_yield = should_yield,
                                               .polled = polled,
                                               .copy_classic = copy_classic,

@@ -23,7 +23,8 @@
 struct groups;
 struct group_coordinator;
 
-/* What node/cluster/role/role.h reports. A zeroed struct stands for a primary that has never been restored. */
+/* What node/cluster/role/role.h reports. A zeroed struct stands for a primary that has never been restored.
+ */
 struct groups_role {
     bool rejects_writes;
     bool suspends_expiry;
@@ -72,6 +73,10 @@ void groups_destroy(struct groups *g);
 /* Returns the state machine to register for OFFSETS_TOPIC. */
 const struct partition_state_machine *groups_state_machine(const struct groups *g);
 const struct groups_stats *groups_stats(const struct groups *g);
+/* Sets or, with NULL, removes the observer of the completed rebalances of all kinds of groups. `duration_ms`
+ * is 0 if it is unknown. The observer must not call a coordinator. */
+typedef void (*rebalance_observer)(void *data, const char *group, size_t members, uint64_t duration_ms);
+void groups_observe_rebalances(struct groups *g, rebalance_observer observer, void *data);
 
 /* Returns the partition's coordinator, or NULL if this replica is not a leader that is ready to serve. */
 struct group_coordinator *coordinator_of(struct partition *p);

@@ -16,6 +16,8 @@ struct groups {
     struct metric gauges[GROUPS_GAUGES];
     uint64_t log_window_s; /* The second for which log messages are being counted. */
     unsigned log_lines, log_suppressed;
+    rebalance_observer rebalanced; /* May be NULL. */
+    void *rebalanced_data;
 };
 
 struct group_coordinator {
@@ -55,6 +57,7 @@ void coordinator_detach_deletions(struct group_coordinator *c);
 
 /* Counts and logs a membership change. */
 void groups_log_event(struct groups *g, const struct engine_log_event *n);
+void groups_note_rebalance(struct groups *g, const char *group, size_t members, uint64_t duration_ms);
 /* Logs an event of a classic group. `member_id` is empty if the event concerns the entire group. */
 void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *message,
                          int32_t generation, size_t members);

@@ -192,6 +192,18 @@ void groups_log_event(struct groups *g, const struct engine_log_event *n)
         logger_quote(reason, sizeof(reason), n->reason));
 }
 
+void groups_observe_rebalances(struct groups *g, rebalance_observer observer, void *data)
+{
+    g->rebalanced = observer;
+    g->rebalanced_data = data;
+}
+
+void groups_note_rebalance(struct groups *g, const char *group, size_t members, uint64_t duration_ms)
+{
+    if (g->rebalanced != NULL)
+        g->rebalanced(g->rebalanced_data, group, members, duration_ms);
+}
+
 void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *message,
                          int32_t generation, size_t members)
 {

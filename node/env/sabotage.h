@@ -135,6 +135,10 @@
     X(BACKLOG_PARTIAL, "the alert on a backlog counts only the partitions of one leader")                    \
     X(BACKLOG_OVERCOUNTED, "the alert on a backlog counts the partitions of its leader twice")               \
     X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
+    X(EVENT_REWRITTEN, "a new leader of __events forgets which events of the cluster the topic has")         \
+    X(EVENT_BLAMES_PEERS, "a node that is cut off records that the other nodes have left")                   \
+    X(EVENT_OF_EACH_WITNESS, "each node records a failure, although another one has recorded it")            \
+    X(EVENTS_NOT_COPIED, "a node does not copy the events that it has missed")                               \
     X(AUDIT_NOT_RETRIED, "audit events that a destination has not taken count as written")                   \
     X(AUDIT_REPEATED, "a batch for __audit gets a new idempotency key when it is retried")                   \
     X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \

@@ -8,7 +8,8 @@
 #include "node/env/corruption.h"
 #include "node/env/limit_usage.h"
 #include "node/monitor/alert_metrics.h"
-#include "node/monitor/events.h"
+#include "node/monitor/event_writer.h"
+#include "node/monitor/events/events.h"
 #include "node/monitor/limit_gauges.h"
 #include "node/monitor/observer.h"
 #include "node/service/backup/backup_state.h"
@@ -59,7 +60,8 @@ struct monitor {
     struct rpc_request history_request;
 
     struct alert_table alerts;
-    struct event_writer *events;
+    struct cluster_events *events;
+    struct event_writer *writer;
     struct alert_metrics *alert_metrics;
     struct metric remote_failing_metric, remote_damaged_metric;
     struct metric losses_metric, corruption_metric, corruptions_metric;
@@ -149,8 +151,11 @@ static void pack_sample(void *data, const struct sample *sample)
 
 static void on_history_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
-    (void)request;
     const struct monitor *m = data;
+    if (request->header_size > 0) {
+        cluster_events_serve(m->events, call, request);
+        return;
+    }
     struct packed_history h = {.message = FLOTILLA__MONITOR__HISTORY__INIT};
     h.message.samples = h.pointers;
     history_ring_each(&m->history, cluster_time_ms(m->service->cluster), 0, pack_sample, &h);
@@ -233,6 +238,8 @@ static int accept_report(struct monitor *m, uint32_t node_id, const void *packed
                                   report->objects.len);
     }
     member->sample_time_ms = contribution.time_ms;
+    if (node_id != m->service->config->node_id)
+        cluster_events_note_report(m->events, node_id, report);
     return 0;
 }
 
@@ -294,6 +301,8 @@ static void send_reports(struct monitor *m, bool has_changed)
         member->needs_report |= has_changed;
         if (member == self || !member->needs_report || member->is_sending)
             continue;
+        self->report->event_digest = cluster_events_log(m->events)->digest;
+        self->report->event_sequence = cluster_events_log(m->events)->sequence;
         member->is_sending = rpc_request_send(s->rpc, &member->request, member->id, RPC_REQUEST_REPORT,
                                               &(struct rpc_body){.header = &self->report->base},
                                               REQUEST_TIMEOUT_MS, on_report_sent) == 0;
@@ -367,6 +376,25 @@ static void evaluate_alerts(struct monitor *m)
     alert_table_evaluate(&m->alerts, env_now_ms(s->env), cluster_wall_ms(s->cluster));
 }
 
+static bool confirm_alert(void *data, const char *code, const char *subject, bool fires)
+{
+    const struct monitor *m = data;
+    char key[ALERT_KEY_SIZE];
+    snprintf(key, sizeof(key), "%s/%s", code, subject);
+    const struct alert_entry *e = alert_table_find(&m->alerts, key);
+    return fires ? e != NULL && e->state == ALERT_FIRING : e == NULL || e->state == ALERT_INACTIVE;
+}
+
+/* Every node gets the event, and shows it to all who may monitor the cluster, so it names no user. */
+static void note_alert(struct monitor *m, struct alert alert, bool fires)
+{
+    limit_gauges_hide_user(alert.rule->code, alert.message, sizeof(alert.message));
+    cluster_events_note_alert(m->events,
+                              &(struct alert_change){alert.rule->code, alert.subject, alert.message,
+                                                     alert.rule->scope == ALERT_ON_NODE ? alert.node_id : 0,
+                                                     alert.rule->is_error, fires});
+}
+
 static void on_alert_changed(void *data, const struct alert *alert, bool fires)
 {
     struct monitor *m = data;
@@ -374,6 +402,7 @@ static void on_alert_changed(void *data, const struct alert *alert, bool fires)
     alert_metrics_count(m->alert_metrics, alert->rule, fires);
     if (core_of_node(m->service->config->node_id) != 0) /* The cores share one log. */
         return;
+    note_alert(m, *alert, fires);
     logger_quote(subject, sizeof(subject), alert->subject);
     if (fires)
         LOG(m->service->logger, LOG_INFO, "an alert fires", "code=%s subject=%s", alert->rule->code, subject);
@@ -393,8 +422,9 @@ static void on_tick(struct env_timer *timer)
     limit_report(s->env, LIMIT_HISTORY_SERIES, m, series_table_count(&m->series));
     send_reports(m, observer_update(&m->observer) && update_own_report(m));
     request_history(m);
+    cluster_events_tick(m->events);
     evaluate_alerts(m);
-    event_writer_update(m->events, uptime_ms(m) >= STARTUP_MS && view_is_loaded(s));
+    event_writer_update(m->writer, uptime_ms(m) >= STARTUP_MS && view_is_loaded(s));
     remove_retired_members(m);
     /* The ticks follow the cluster's clock, so that all nodes take their samples together. */
     uint64_t delay_ms = TICK_MS + 1 - (uint64_t)cluster_time_ms(s->cluster) % TICK_MS;
@@ -497,7 +527,8 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
     m->series.capacity = limit_configure(s->env, LIMIT_HISTORY_SERIES,
                                          max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES));
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m, .env = s->env};
-    m->events = event_writer_create(s, &m->alerts);
+    m->events = cluster_events_create(s, confirm_alert, m);
+    m->writer = event_writer_create(s, &m->alerts, cluster_events_log(m->events));
     observer_start(&m->observer, monitoring, &m->alerts);
     (void)update_own_report(m);
     m->alert_metrics = alert_metrics_create(s->metrics);
@@ -526,7 +557,8 @@ void monitor_stop(struct monitor *m)
     rpc_set_request_handler(m->service->rpc, RPC_REQUEST_HISTORY, NULL, NULL);
     limit_report(m->service->env, LIMIT_HISTORY_SERIES, m, 0);
     observer_stop(&m->observer);
-    event_writer_stop(m->events);
+    event_writer_stop(m->writer);
+    cluster_events_stop(m->events);
 }
 
 void monitor_destroy(struct monitor *m)
@@ -542,10 +574,17 @@ void monitor_destroy(struct monitor *m)
     metrics_remove(&m->cores_metric);
     metrics_remove(&m->wanted_cores_metric);
     metrics_remove(&m->utilization_metric);
-    event_writer_destroy(m->events);
+    event_writer_destroy(m->writer);
+    cluster_events_destroy(m->events);
     alert_table_close(&m->alerts);
     series_table_close(&m->series);
     free(m);
+}
+
+void monitor_leader_changed(struct monitor *m, uint64_t raft_group_id, uint32_t node_id)
+{
+    if (m != NULL)
+        cluster_events_note_leader(m->events, raft_group_id, node_id);
 }
 
 void monitor_set_definitions_failure(struct monitor *m, const char *reason)
@@ -685,6 +724,13 @@ int monitor_each_sample(struct monitor *m, const struct session *session, int64_
     int denial = authorize_query(session);
     if (denial == 0)
         history_ring_each(&m->history, cluster_time_ms(s->cluster), since_ms, each, data);
+    return denial;
+}
+
+int monitor_events(const struct monitor *m, const struct session *session, const struct event_log **log)
+{
+    int denial = authorize_query(session);
+    *log = denial == 0 ? cluster_events_log(m->events) : NULL;
     return denial;
 }
 

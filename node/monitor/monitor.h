@@ -1,8 +1,8 @@
-/* The monitor gives every node the figures of all nodes, an hour of the cluster's traffic, and the alerts
- * (docs/reference/alerts.md, docs/decisions/0087-every-node-monitors.md).
+/* The monitor gives every node the figures of all nodes, an hour of the cluster's traffic, the alerts and the
+ * events (docs/reference/alerts.md, docs/decisions/0087-every-node-monitors.md).
  *
  *   observer.c --report--> monitor.c of every node --> history.c, and through objects.c series.c
- *                                                  --> alert_table.c --> events.c --> the topic __events
+ *                                                  --> alert_table.c --> events/ --> event_writer.c
  *
  * Each node sends its report to all others. A query therefore reads only local memory: it never waits for a
  * node, and it needs no majority. The queries return 0, or ERR_CLUSTER_DENIED without the right to describe
@@ -16,6 +16,8 @@
 #include "node/monitor/series.h"
 #include "node/service/service.h"
 
+struct event_log;
+
 /* The service's lower layers and its queue router must be set. */
 struct monitor *monitor_create(const struct monitoring *monitoring);
 /* Stops using the lower layers. No query may follow. */
@@ -23,6 +25,8 @@ void monitor_stop(struct monitor *m);
 /* The lower layers must have closed, which completes the monitor's requests. */
 void monitor_destroy(struct monitor *m);
 
+/* Reports a change in the table of leaders. `m` may be NULL or stopped. */
+void monitor_leader_changed(struct monitor *m, uint64_t raft_group_id, uint32_t node_id);
 /* Sets the reason why the node cannot apply its definitions-file, or clears it with NULL. */
 void monitor_set_definitions_failure(struct monitor *m, const char *reason);
 /* Adds the problem for that reason. `m` may be NULL. */
@@ -61,6 +65,9 @@ int monitor_each_sample(struct monitor *m, const struct session *session, int64_
  * valid only during its visit. */
 int monitor_each_alert(struct monitor *m, const struct session *session,
                        void (*each)(void *data, const struct alert *alert), void *data);
+/* Points `log` to the cluster's events (events/event_log.h), which are valid until control returns to the
+ * loop. */
+int monitor_events(const struct monitor *m, const struct session *session, const struct event_log **log);
 
 /* Returns the series of the topics, queues and groups, which clients read through objects.h. */
 const struct series_table *monitor_series(const struct monitor *m);

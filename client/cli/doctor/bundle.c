@@ -195,6 +195,7 @@ static const struct cluster_part {
     const char *key;
 } cluster_parts[] = {
     {"alerts.json", .source = {"listAlerts", "{}", false}},
+    {"events.json", .source = {"listEvents", "{}", false}},
     {"nodes.json", .source = {"listNodes", "{}", false}},
     {"history.json", .source = {"getHistory", "{}", false}},
     {"limits.json", .source = {"listLimits", "{}", false}},

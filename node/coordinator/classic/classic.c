@@ -441,6 +441,7 @@ static void assignment_done(struct classic_group *g, const struct classic_transi
     g->persisting = false;
     if (error == KAFKA_ERR_NONE) {
         g->state = CLASSIC_STABLE;
+        classic_end_rebalance(g, now_ms);
         classic_respond_syncs(g, KAFKA_ERR_NONE);
         return;
     }

@@ -50,6 +50,8 @@ struct classic_effects {
     /* Logs a group event. */
     void (*log_event)(void *data, const char *group, const char *member_id, const char *message,
                       int32_t generation, size_t members);
+    /* Reports that the members have their new assignments, or that none is left. May be NULL. */
+    void (*rebalanced)(void *data, const char *group, size_t members, uint64_t duration_ms);
     /* Generates a unique member id of the form "<prefix>-<uuid>", at most 300 bytes long. */
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);
     /* Returns the wall-clock time in milliseconds since the epoch. */

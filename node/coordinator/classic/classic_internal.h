@@ -98,6 +98,7 @@ struct classic_group {
     size_t member_count;
     struct classic_member *by_id, *by_instance; /* by_instance holds only static members. */
     struct classic_pending *pending;
+    uint64_t unbalanced_ms;    /* When the group last ceased to be STABLE or EMPTY, or 0. */
     uint64_t rebalance_ms;     /* Deadline for joining while the group is PREPARING. */
     uint64_t extends_until_ms; /* Latest end of the initial rebalance delay; 0 outside that delay. */
     uint64_t sync_ms;          /* Deadline for sending SyncGroup; 0 once all members have sent it. */
@@ -212,6 +213,8 @@ void classic_discard_assignment(struct classic_group *g);
 void classic_try_complete(struct classic_group *g, uint64_t now_ms);
 /* Ends the join phase and removes the dynamic members that have not joined. */
 void classic_complete_join(struct classic_group *g, uint64_t now_ms);
+/* Reports the end of a rebalance, when the group has become STABLE or EMPTY. */
+void classic_end_rebalance(struct classic_group *g, uint64_t now_ms);
 void classic_member_evict(struct classic_group *g, struct classic_member *m, const char *reason,
                           uint64_t now_ms);
 void classic_fail_join(struct classic_group *g, struct classic_member *m, int16_t error);

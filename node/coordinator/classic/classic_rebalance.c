@@ -118,6 +118,8 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
     bool first = g->state == CLASSIC_EMPTY;
     if (g->state == CLASSIC_COMPLETING)
         classic_discard_assignment(g);
+    else
+        g->unbalanced_ms = now_ms;
 
     g->state = CLASSIC_PREPARING;
     g->persisting = false;
@@ -126,6 +128,15 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
     g->rebalance_ms = now_ms + (first ? settings->initial_delay_ms : longest_rebalance_ms(g));
     log_event(g, "", reason);
     classic_try_complete(g, now_ms);
+}
+
+void classic_end_rebalance(struct classic_group *g, uint64_t now_ms)
+{
+    const struct classic *c = g->classic;
+    if (c->effects->rebalanced != NULL)
+        c->effects->rebalanced(c->data, g->name, g->member_count,
+                               g->unbalanced_ms != 0 ? now_ms - g->unbalanced_ms : 0);
+    g->unbalanced_ms = 0;
 }
 
 /* ---- completing the join phase ---- */
@@ -226,6 +237,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
     remove_unjoined_members(g);
     if (g->member_count == 0) {
         become_empty(g);
+        classic_end_rebalance(g, now_ms);
         return;
     }
 

@@ -25,6 +25,8 @@ static struct engine_group *group_find_or_create(struct engine *e, const char *n
     g = memory_zalloc(sizeof(*g));
     g->engine = e;
     g->name = memory_strdup(name);
+    const struct consumer_group *stored = group_table_find(e->table, name);
+    g->balanced_epoch = stored != NULL ? stored->epoch : 0;
     list_init(&g->events);
     list_init(&g->waiters);
     list_init(&g->due_node);
@@ -551,9 +553,27 @@ static void admit_converted(struct engine_group *g, uint64_t now_ms)
     }
 }
 
+/* A rebalance lasts from the first transition that moves a partition until no partition is left to move. */
+static void track_rebalance(struct engine_group *g, uint64_t now_ms)
+{
+    const struct engine *e = g->engine;
+    const struct consumer_group *stored = group_table_find(e->table, g->name);
+    if (stored == NULL || stored->epoch == g->balanced_epoch)
+        return;
+    if (g->unbalanced_ms == 0)
+        g->unbalanced_ms = now_ms;
+    if (!consumer_group_is_stable(stored))
+        return;
+    if (e->effects.rebalanced != NULL)
+        e->effects.rebalanced(e->data, g->name, consumer_group_size(stored), now_ms - g->unbalanced_ms);
+    g->balanced_epoch = stored->epoch;
+    g->unbalanced_ms = 0;
+}
+
 static void finish(struct engine_transition *transition, struct engine_time time)
 {
     struct engine_group *g = transition->group;
+    track_rebalance(g, time.now_ms);
     if (transition->converts)
         admit_converted(g, time.now_ms);
     for (size_t i = 0; i < transition->dead_count; i++)

@@ -86,6 +86,8 @@ struct engine_effects {
      * retries at the member's next heartbeat. */
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
     void (*log_event)(void *data, const struct engine_log_event *log_event);
+    /* Reports that the members own their targets again, or that none is left. May be NULL. */
+    void (*rebalanced)(void *data, const char *group, size_t members, uint64_t duration_ms);
     /* Returns true if the engine has used up its time slice. engine_run then defers the remaining work and
      * asks to be called again soon. */
     bool (*should_yield)(void *data);

@@ -109,6 +109,8 @@ struct engine_group {
     struct list due_node; /* Link in engine->due; unlinked if nothing is due. */
     uint64_t due_ms;
     bool retarget;
+    int64_t balanced_epoch;                     /* The group's epoch at the end of its last rebalance. */
+    uint64_t unbalanced_ms;                     /* When the present rebalance began, or 0. */
     struct pattern *patterns[PATTERN_SYNTAXES]; /* Cached matches of the members' topic patterns. */
     UT_hash_handle hh;
 };

@@ -1,10 +1,13 @@
-/* The operations on the nodes' figures, the history, the alerts and the client connections. */
+/* The operations on the nodes' figures, the history, the alerts, the events and the client connections. */
 #include "node/monitor/monitor.h"
 #include "node/api/operations.h"
 #include "node/api/times.h"
 #include "node/api/values.h"
+#include "node/monitor/events/event_log.h"
 #include "node/service/admin/clients.h"
+#include "node/service/timestamps.h"
 #include "proto/schema/monitor_peer.pb-c.h"
+#include <string.h>
 
 static void respond_with_items(struct api_call *call, int error, json_t *items)
 {
@@ -159,6 +162,81 @@ static void list_alerts(struct api_call *call)
                        items);
 }
 
+/* ---- events ---- */
+
+#define EVENT_TYPE_NAMES                                                                                     \
+    "node_left, node_returned, node_isolated, leaders_moved, replicas_caught_up, group_rebalanced or alert"
+
+static const struct field events_parameters[] = {
+    INTEGER_IN("since_ms", OPTIONAL, 0, INT64_MAX / 2,
+               "Returns only the events that have appeared or changed since this time. To follow the log, "
+               "pass the last now_ms."),
+    STRING("type", OPTIONAL, "Returns only the events of this type."),
+    INTEGER_IN("limit", OPTIONAL, 1, INT32_MAX,
+               "Returns only this many of the newest events. The default is all."),
+    {0},
+};
+static const struct field event_fields[] = {
+    STRING("id", REQUIRED, "The same on every node. A summary keeps it while it grows."),
+    STRING("type", REQUIRED, "So far " EVENT_TYPE_NAMES ". Show other types by their message."),
+    INTEGER("time_ms", REQUIRED | CLUSTER_TIME,
+            "When it began, in milliseconds since 1970. A failure begins at the last contact."),
+    STRING("severity", REQUIRED, "info, warning or error. Only a firing alert can be an error."),
+    STRING("message", REQUIRED, "A sentence that describes it."),
+    INTEGER("duration_ms", OPTIONAL,
+            "The longest time without a leader, the absence of a node that returned, or the length of a "
+            "catch-up or rebalance."),
+    INTEGER("node", OPTIONAL,
+            "The node that left, returned, lost leaderships or caught up, or that an alert concerns."),
+    INTEGER("partitions", OPTIONAL, "The number of leaders that moved, or of replicas that caught up."),
+    STRING("group", OPTIONAL, "The consumer group that rebalanced."),
+    INTEGER("members", OPTIONAL, "The number of its members afterwards."),
+    STRING("code", OPTIONAL, "The rule of an alert."),
+    STRING("state", OPTIONAL, "firing or resolved."),
+    STRING("subject", OPTIONAL, "The object of an alert, such as node 2."),
+    NAMED("ClusterEvent"),
+};
+static const struct field events_result[] = {
+    INTEGER("now_ms", REQUIRED | CLUSTER_TIME, "The cluster's time, in milliseconds since 1970."),
+    OBJECT("items", REQUIRED | LIST, event_fields, "The events, oldest first."),
+    {0},
+};
+
+static bool is_event_type(const char *name)
+{
+    for (unsigned type = 0; type < EVENT_TYPES; type++)
+        if (strcmp(name, event_type_name(type)) == 0)
+            return true;
+    return false;
+}
+
+static void list_events(struct api_call *call)
+{
+    const struct event_log *log;
+    const char *type = api_string(call, "type", NULL);
+    const int64_t since_ms = api_integer(call, "since_ms", 0),
+                  limit = api_integer(call, "limit", EVENTS_KEPT);
+    int error = monitor_events(call->monitoring->monitor, call->session, &log);
+    if (error != 0) {
+        api_fail(call, error, NULL);
+        return;
+    }
+    if (type != NULL && !is_event_type(type)) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "the type of event is unknown; use " EVENT_TYPE_NAMES);
+        return;
+    }
+
+    json_t *items = json_array();
+    for (size_t i = log->count; i-- > 0 && (int64_t)json_array_size(items) < limit;) {
+        const struct logged_event *entry = &log->entries[i];
+        if (service_timestamp_of(call->service, entry->changed_ms) >= since_ms &&
+            (type == NULL || strcmp(type, event_type_name(entry->event->type)) == 0))
+            json_array_insert_new(items, 0, event_to_json(entry->event));
+    }
+    api_respond(call,
+                json_pack("{sI so}", "now_ms", (json_int_t)service_time_ms(call->service), "items", items));
+}
+
 /* ---- connections ---- */
 
 static const struct field connections_parameters[] = {
@@ -245,6 +323,9 @@ const struct api_operation monitor_operations[] = {
      .run = get_history},
     {"listAlerts", "GET", "/v1/alerts", "List the alerts that fire", "monitor on the cluster",
      .result = alerts_result, .gate = API_GATE_NONE, .run = list_alerts},
+    {"listEvents", "GET", "/v1/events", "List what has happened to nodes, leaders, groups and alerts",
+     "monitor on the cluster", events_parameters, .result = events_result, .gate = API_GATE_NONE,
+     .run = list_events},
     {"listConnections", "GET", "/v1/connections", "List the client connections of all nodes",
      "describe on the cluster", connections_parameters, .result = connections_result, .gate = API_GATE_NONE,
      .run = list_connections},

@@ -1,16 +1,21 @@
-/* Keeps the topic __events in agreement with the alert table; see events.h. */
-#include "node/monitor/events.h"
+/* Keeps the topic __events in agreement with the alert table and the log of events; see event_writer.h. */
+#include "node/monitor/event_writer.h"
 #include "node/base/assert.h"
+#include "node/base/id_map.h"
 #include "node/env/sabotage.h"
 #include "node/partition/lost_offsets.h"
 #include "node/partition/partition.h"
+#include "node/service/timestamps.h"
 #include "proto/batch.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
 enum { CHUNK_BYTES = 64 * 1024 }; /* Limit on one read or append, which the event loop parses or encodes. */
 enum { PATCH_WAIT_MS = 10000 };
+enum { LAST_VERSION_MS = 1500 }; /* The last version of an event arrives within this time. */
+enum { REMEMBERED_IDS = 64 * EVENTS_KEPT };
 
 #define STATE_FIRING   "firing"
 #define STATE_RESOLVED "resolved"
@@ -25,12 +30,18 @@ struct open_event {
 struct event_writer {
     struct service *service;
     const struct alert_table *alerts;
+    const struct event_log *log;
     bool may_resolve, is_stopped;
     bool is_busy; /* True while a read or an append is in flight. */
     uint64_t term;
     int64_t next_offset;
+    int64_t trusted_offset;  /* 0, except under SABOTAGE_EVENT_REWRITTEN. */
     uint64_t skip_ms;        /* When to skip the hole at next_offset, or 0 if there is none. */
     struct open_event *open; /* Hash table: the result of the events before next_offset. */
+    struct id_map ids;       /* Of the other events before next_offset. The values are unused. */
+    /* An event that was final before this timestamp may have been in the records that retention has deleted.
+     */
+    int64_t deleted_until_ms;
     struct fetch_req fetch;
     struct env_timer pause;
     struct produce_req produce;
@@ -60,6 +71,9 @@ static void restart_at(struct event_writer *w, int64_t offset)
 {
     while (w->open != NULL)
         remove_open(w, w->open);
+    id_map_close(&w->ids);
+    w->ids = (struct id_map){0};
+    w->deleted_until_ms = offset > 0 ? cluster_wall_ms(w->service->cluster) : 0;
     w->next_offset = offset;
     w->skip_ms = 0;
 }
@@ -70,6 +84,10 @@ static void apply_record(struct event_writer *w, const struct record *r)
         return;
     json_t *event = json_loadb((const char *)r->value, r->value_size, 0, NULL);
     const char *state = json_string_value(json_object_get(event, "state"));
+    const char *id = json_string_value(json_object_get(event, "id"));
+    if (id != NULL && r->offset >= w->trusted_offset)
+        id_map_set(&w->ids, strtoull(id, NULL, 16), w);
+    w->deleted_until_ms = min_i64(w->deleted_until_ms, r->timestamp_ms);
     struct open_event *open = find_open(w, r->key, r->key_size);
     if (open != NULL)
         remove_open(w, open);
@@ -130,26 +148,62 @@ static struct record_header header_from(const json_t *event, const char *name)
                                   json_string_length(value)};
 }
 
+/* Takes over `event`. */
+static void add_record(const struct service *s, struct batch_builder *batch, const char *key, json_t *event)
+{
+    static const unsigned char content_type[] = "application/json";
+    static const char *const repeated[] = {"state", "code", "severity", "type"};
+    struct record_header headers[sizeof(repeated) / sizeof(repeated[0]) + 1];
+    size_t count = 0;
+    for (size_t i = 0; i < sizeof(repeated) / sizeof(repeated[0]); i++)
+        if (json_object_get(event, repeated[i]) != NULL)
+            headers[count++] = header_from(event, repeated[i]);
+    headers[count++] = (struct record_header){HEADER_CONTENT_TYPE, strlen(HEADER_CONTENT_TYPE), content_type,
+                                              sizeof(content_type) - 1};
+    json_object_set_new(event, "cluster", json_string(s->config->cluster_id));
+    char *text = json_dumps(event, JSON_COMPACT);
+    ASSERT(text != NULL);
+    batch_builder_add(batch, cluster_wall_ms(s->cluster), key, strlen(key), text, strlen(text), headers,
+                      count);
+    free(text);
+    json_decref(event);
+}
+
 /* Takes over `alert`. */
 static void add_event(const struct service *s, struct batch_builder *batch, const char *key,
                       const char *state, json_t *alert)
 {
-    static const unsigned char content_type[] = "application/json";
-    int64_t time_ms = cluster_wall_ms(s->cluster);
-    json_t *event = json_pack("{ss ss sI}", "type", "alert", "state", state, "time_ms", (json_int_t)time_ms);
-    json_object_set_new(event, "cluster", json_string(s->config->cluster_id));
+    json_t *event = json_pack("{ss ss sI}", "type", "alert", "state", state, "time_ms",
+                              (json_int_t)cluster_wall_ms(s->cluster));
     json_object_update_missing_new(event, alert);
-    const struct record_header headers[] = {
-        header_from(event, "state"),
-        header_from(event, "code"),
-        header_from(event, "severity"),
-        {HEADER_CONTENT_TYPE, strlen(HEADER_CONTENT_TYPE), content_type, sizeof(content_type) - 1}};
-    char *text = json_dumps(event, JSON_COMPACT);
-    ASSERT(text != NULL);
-    batch_builder_add(batch, time_ms, key, strlen(key), text, strlen(text), headers,
-                      sizeof(headers) / sizeof(headers[0]));
-    free(text);
-    json_decref(event);
+    add_record(s, batch, key, event);
+}
+
+/* The log never gets an event back that it has dropped, so only the ids of its events matter. */
+static void forget_old_ids(struct event_writer *w)
+{
+    struct id_map kept = {0};
+    for (size_t i = 0; i < w->log->count; i++)
+        id_map_set(&kept, w->log->entries[i].event->id, id_map_find(&w->ids, w->log->entries[i].event->id));
+    id_map_close(&w->ids);
+    w->ids = kept;
+}
+
+static void add_final_events(struct event_writer *w, struct batch_builder *batch)
+{
+    const struct service *s = w->service;
+    const int64_t now_ms = cluster_time_ms(s->cluster);
+    if (w->may_resolve && w->ids.count > REMEMBERED_IDS)
+        forget_old_ids(w);
+    for (size_t i = 0; i < w->log->count && batch_builder_size(batch) < CHUNK_BYTES; i++) {
+        const cluster_event *e = w->log->entries[i].event;
+        if (e->type == EVENT_TYPE(ALERT) || now_ms < e->final_ms + LAST_VERSION_MS ||
+            id_map_find(&w->ids, e->id) != NULL || service_timestamp_of(s, e->final_ms) < w->deleted_until_ms)
+            continue;
+        json_t *event = event_to_json(e);
+        json_object_set_new(event, "time_ms", json_integer(service_timestamp_of(s, e->time_ms)));
+        add_record(s, batch, json_string_value(json_object_get(event, "id")), event);
+    }
 }
 
 /* The tables of two nodes change at slightly different times. A pending or recovering alert therefore causes
@@ -184,6 +238,7 @@ static void append_differences(struct event_writer *w, struct partition *p)
     batch_builder_init(&builder);
     bytes_init(&bytes);
     add_differences(w, &builder);
+    add_final_events(w, &builder);
     if (builder.count > 0 && batch_builder_finish(&builder, &options, &bytes) == 0) {
         struct slice batch = slice_copy(bytes.data, bytes.size);
         w->is_busy = true;
@@ -238,6 +293,8 @@ static void advance(struct event_writer *w)
     if (term != w->term || w->next_offset < partition_start_offset(p))
         restart_at(w, env_sabotaged(w->service->env, SABOTAGE_EVENTS_UNREAD) ? partition_high_watermark(p)
                                                                              : partition_start_offset(p));
+    if (term != w->term && env_sabotaged(w->service->env, SABOTAGE_EVENT_REWRITTEN))
+        w->trusted_offset = partition_high_watermark(p);
     w->term = term;
     if (!pass_hole(w, p))
         return;
@@ -251,11 +308,13 @@ static void advance(struct event_writer *w)
     }
 }
 
-struct event_writer *event_writer_create(struct service *s, const struct alert_table *alerts)
+struct event_writer *event_writer_create(struct service *s, const struct alert_table *alerts,
+                                         const struct event_log *log)
 {
     struct event_writer *w = memory_zalloc(sizeof(*w));
     w->service = s;
     w->alerts = alerts;
+    w->log = log;
     metrics_add_counter(s->metrics, &w->written_metric, "flotilla_alert_events_total",
                         "Events that this node has written to the topic __events.", "", &w->written);
     return w;
