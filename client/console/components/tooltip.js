@@ -3,6 +3,8 @@ import { html } from '../core/view.js';
 
 const WIDTH = 300, MARGIN = 8; // In pixels.
 
+let hideCurrent; // The pointer and the focus can be in different pictures, and only the later one has a tooltip.
+
 /**
  * In a setup function: returns {listeners, view} for the descendants of an element that match `selector`. Put `listeners` among that
  * element's attributes. `view(content)` shows `content(descendant)`, and `onChange` gets the descendant, or null.
@@ -10,6 +12,10 @@ const WIDTH = 300, MARGIN = 8; // In pixels.
 export function tooltip(selector, onChange) {
   let target = null;
   const choose = element => {
+    if (element) {
+      hideCurrent?.();
+      hideCurrent = leave;
+    }
     target = element;
     onChange?.(element);
   };
