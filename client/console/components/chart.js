@@ -9,7 +9,7 @@ const GAP_MS = 20000; // Samples that are further apart are not connected.
 const MARK_SPACING = 22; // In pixels. Events that are closer share a mark.
 const MARK_EVENTS_SHOWN = 6;
 const TONES = ['bad', 'warn', 'good', 'neutral']; // A mark has the first that one of its events has.
-const LINE_COLORS = ['accent', 'second', 'warn'];
+const LINE_COLORS = ['accent', 'second', 'third'];
 
 function axes({ samples, spanMs, format }) {
   const max = samples.at(-1)?.time_ms ?? Date.now(), min = max - spanMs, step = spanMs / 5;
