@@ -179,22 +179,25 @@ def test_rights():
             c.tool("topic", "create", name, "--partitions", "1")
             c.tool("queue", "create", name + "-jobs")
         c.tool("user", "create", "ada", "--new-password-file", "/dev/stdin", input="correct horse")
-        c.tool("acl", "grant", "ada", "--cluster", "--operation", "monitor")
-        c.tool("acl", "grant", "ada", "--topic", "visible", "--operation", "describe")
+        c.tool("acl", "grant", "ada", "--topic", "visible", "--operation", "read")
         c.tool("acl", "grant", "ada", "--queue", "visible-jobs", "--operation", "describe")
-        tab.open("")
+        tab.open("topics/visible")
         tab.fill({"User": "ada", "Password": "correct horse"}, tab.main)
         with tab.page.expect_response(lambda response: "/v1/events" in response.url and response.status == 403):
             tab.click("Log in")
+        expect(tab.main.locator("canvas").first).to_be_visible()
+        tab.shows("This topic is empty")
+        expect(tab.main.get_by_role("alert")).to_have_count(0)
+
+        c.tool("acl", "grant", "ada", "--cluster", "--operation", "monitor")
+        tab.open("")
+        expect(events(tab)).to_be_visible()
         for name in "Topic visible", "Queue visible-jobs", "A hidden topic or queue":
             expect(cell(tab.main, name).first).to_be_visible()
         fetch = "url => fetch(url, {headers: {'X-Requested-With': 'console'}}).then(response => response.text())"
         everything = tab.page.evaluate(fetch, "v1/cluster/map")
         assert "visible-jobs" in everything and "secret" not in everything, everything
         assert '"total":0' in tab.page.evaluate(fetch, "v1/cluster/map?search=secret")
-        expect(tab.main.locator("canvas")).to_have_count(4)
-        expect(events(tab)).to_have_count(0)
-        expect(tab.main.get_by_role("alert")).to_have_count(0)
 
 
 for case in sys.argv[2:] or ["map", "group", "rights"]:

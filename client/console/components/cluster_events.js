@@ -8,21 +8,19 @@ import { errorNote } from './widgets.js';
 const POLL_MS = 1000;
 const EVENTS_MAX = 1000;
 const RELOAD_POLLS = 15; // A proxy may switch to a node that has learned of other events, so the whole log is loaded again at times.
-const OVERLAP_MS = 5000;
 
 const log = { items: undefined, error: null };
 let users = 0, timer, polls = 0, sinceMs, isLoading = false;
 
 async function load() {
-  // Each denied request is an entry in the audit log, so it is not repeated.
-  if (isLoading || log.error?.status === 403) return;
+  if (isLoading) return;
   isLoading = true;
   const isComplete = polls++ % RELOAD_POLLS === 0 || !log.items || log.error;
   try {
     const result = await request('GET', withQuery('events', { limit: EVENTS_MAX, since_ms: isComplete ? '' : sinceMs }), { timeoutMs: 3000 });
     const byId = new Map([...isComplete ? [] : log.items.toReversed(), ...result.items].map(event => [event.id, event]));
     if (isComplete || result.items.length) log.items = [...byId.values()].sort((a, b) => a.time_ms - b.time_ms).reverse().slice(0, EVENTS_MAX);
-    [sinceMs, log.error] = [result.now_ms - OVERLAP_MS, null];
+    [sinceMs, log.error] = [result.now_ms, null];
   } catch (error) {
     log.error = error;
   }
@@ -32,10 +30,9 @@ async function load() {
 
 /** In a setup function: returns {items, error}, which stays up to date. The items are newest first, and undefined while they are unknown. */
 export function clusterEvents() {
-  if (users++ === 0) {
-    load();
-    timer = setInterval(() => document.hidden || load(), POLL_MS);
-  }
+  load();
+  // Each denied request is an entry in the audit log, so it is repeated only for the next page.
+  if (users++ === 0) timer = setInterval(() => document.hidden || log.error?.status === 403 || load(), POLL_MS);
   onRemove(() => --users === 0 && clearInterval(timer));
   return log;
 }
