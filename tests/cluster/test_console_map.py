@@ -72,9 +72,8 @@ def check_failover(c, tab, api):
     assert limited["nodes"][1]["replicas"] > 2
 
     expect(events(tab)).to_contain_text(re.compile("moved from node 2"))
-    mark = tab.main.locator("figure", has_text="Throughput").locator("[data-mark]").last
-    expect(mark).to_have_class(re.compile("bad|warn"))
-    mark.focus()
+    # The first mark of a problem is that of the kill. The alerts that follow it may have a mark of their own.
+    tab.main.locator("figure", has_text="Throughput").locator("[data-mark]:is(.warn, .bad)").first.focus()
     expect(tab.page.get_by_role("tooltip")).to_contain_text(re.compile("node 2", re.I))
     tab.open("nodes/2")
     expect(events(tab)).to_contain_text("moved from node 2")

@@ -65,7 +65,7 @@ const eventRow = event => html`
 export const EventList = component(props => {
   const events = clusterEvents();
   return () => {
-    const { filter = () => true, limit = 5, query, isOptional } = props, items = events.items?.filter(filter);
+    const { filter = () => true, limit = 6, query, isOptional } = props, items = events.items?.filter(filter);
     if (events.error?.status === 403 || (isOptional && !items?.length)) return null;
     return html`
       <section class="stack map event-list" aria-label="Events">
