@@ -67,7 +67,7 @@ struct map {
 };
 
 /* A partition by host. During a move between cores, a host has two replicas, and counts once. */
-struct placement {
+struct host_placement {
     uint32_t leader; /* 0 without a live leader. */
     uint32_t replicas[PARTITION_NODES_MAX], behind[PARTITION_NODES_MAX];
     unsigned replica_count, behind_count;
@@ -81,11 +81,11 @@ static bool has_host(const uint32_t *ids, unsigned count, uint32_t host_id)
     return false;
 }
 
-static struct placement placement_of(const struct map *map, const struct partition_meta *partition)
+static struct host_placement placement_of(const struct map *map, const struct partition_meta *partition)
 {
     struct partition_view view;
     view_partition(map->call->service, partition, &view);
-    struct placement p = {.leader = view.leader_is_alive ? host_of_node(view.leader_id) : 0};
+    struct host_placement p = {.leader = view.leader_is_alive ? host_of_node(view.leader_id) : 0};
     for (unsigned i = 0; i < partition->replica_count; i++) {
         const uint32_t host_id = host_of_node(partition->replicas[i]);
         if (has_host(p.replicas, p.replica_count, host_id))
@@ -97,7 +97,7 @@ static struct placement placement_of(const struct map *map, const struct partiti
     return p;
 }
 
-static bool is_troubled(const struct placement *p)
+static bool is_troubled(const struct host_placement *p)
 {
     return p->leader == 0 || p->behind_count > 0;
 }
@@ -124,7 +124,7 @@ static void count_topic(void *data, const struct topic_meta *topic)
     struct map *map = data;
     const bool is_match = matches(map, topic);
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        const struct placement p = placement_of(map, &topic->partitions[i]);
+        const struct host_placement p = placement_of(map, &topic->partitions[i]);
         map->total += is_match;
         map->troubled += is_match && is_troubled(&p);
         for (unsigned k = 0; k < p.replica_count; k++) {
@@ -166,7 +166,7 @@ static void list_topic(void *data, const struct topic_meta *topic)
     if (map->troubled_left + map->healthy_left == 0 || !matches(map, topic))
         return;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        const struct placement p = placement_of(map, &topic->partitions[i]);
+        const struct host_placement p = placement_of(map, &topic->partitions[i]);
         int64_t *left = is_troubled(&p) ? &map->troubled_left : &map->healthy_left;
         if (*left == 0)
             continue;
