@@ -19,8 +19,9 @@ static void report_role(struct raft_group *g)
     enum raft_group_role role = raft_group_role(g);
     uint64_t term = libraft_term(g->libraft);
     uint32_t leader = raft_group_leader(g);
-    if (role != RAFT_GROUP_LEADER && leader != 0 &&
-        (leader != d->reported.leader || term != d->reported.term))
+    /* libraft keeps the old leader when a follower enters a new term to vote, so a new term alone proves
+     * nothing. A leader that is elected again announces itself. */
+    if (role != RAFT_GROUP_LEADER && leader != 0 && leader != d->reported.leader)
         leaders_set(&g->consensus->peers, g->id, leader, term);
     d->reported.leader = leader;
     bool is_ready = g->leader.is_ready;
