@@ -226,6 +226,7 @@ def check_monitoring(c, nodes):
     assert " node=2 " in api("GET", "/nodes/2/log")["lines"][0]
     assert "\nflotilla_" in api("GET", "/nodes/2/metrics")["text"]
     assert api("GET", "/history")["interval_ms"] == 5000
+    assert api("GET", "/events")["now_ms"] > 0 and "node_left" in api("GET", "/events?type=left", status=400)["detail"]
     eventually(lambda: "node_down" not in [alert["code"] for alert in api("GET", "/alerts")["items"]])
     assert {limit["name"]: limit["used"] for limit in api("GET", "/limits")["items"]}["nodes"] >= 3
     with socket.create_connection(c.environment["FLOTILLA_BOOTSTRAP"].split(",")[1].split(":")) as connection:

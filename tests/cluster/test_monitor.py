@@ -30,7 +30,7 @@ def settle_next(api, queue, outcome="done"):
 
 def events(api, code):
     records = api("GET", "/topics/__events/partitions/0/records")["records"]
-    return [event for event in (json.loads(record["value"]) for record in records) if event["code"] == code]
+    return [event for event in (json.loads(record["value"]) for record in records) if event.get("code") == code]
 
 
 def test_history_counts_topics_and_queues_and_survives_a_restart():
@@ -156,6 +156,23 @@ def test_queue_receives_the_failures_of_the_controller_and_the_writer():
             eventually(lambda: {("node_down", "node 2"), ("node_down", "node 3"), ("no_majority", "node 1"),
                                 ("leaderless", "cluster")} <= set(alerts(nodes[0])))
             assert "no_majority" in c.tool("cluster", "alerts")
+
+
+def test_failure_is_a_few_events_in_the_tool_and_the_topic():
+    with cluster() as c:
+        nodes = [Client(address) for address in c.addresses]
+        c.tool("topic", "create", "t", "--partitions", "100")
+        eventually(lambda: all(len(p["in_sync"]) == 3 for p in nodes[1]("GET", "/topics/t/partitions")["items"]))
+        c.local("kill", "1")
+        c.local("restart", "1")
+        eventually(lambda: nodes[0]("GET", "/events?type=replicas_caught_up")["items"])
+        table = c.tool("cluster", "events", "--since", "10m")
+        for row in "warning +node_left +node 1 left", "warning +leaders_moved .* from node 1 to", "info +node_returned +node 1":
+            assert re.search(row, table), table
+        # The topic is created only now, and gets the earlier events too.
+        nodes[1]("PUT", "/queues/left", {"settings": {"topic": "__events", "start": "earliest", "filter": "type = 'node_left'"}})
+        left = json.loads(c.tool("cluster", "events", "--type", "node_left", "--json"))["items"]
+        assert [json.loads(settle_next(nodes[1], "left"))["id"]] == [event["id"] for event in left]
 
 
 def test_growing_queue_fires_an_alert():

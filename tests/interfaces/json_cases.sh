@@ -201,6 +201,7 @@ administration() {
     prints - cluster log-level 1 info
     prints - cluster throttle
     exits='[05]' prints listAlerts cluster alerts
+    prints listEvents cluster events
     prints listLimits cluster limits
     prints listLosses cluster losses
     prints listLosses cluster accept-loss --all

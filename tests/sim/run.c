@@ -175,6 +175,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      backup_check_repair,
                                                      try_scheduler,
                                                      try_groups,
+                                                     event_trial_run,
                                                      run_audit_events,
                                                      loss_trial_run,
                                                      mistake_trial_run,

@@ -111,5 +111,6 @@ void run_lift_throttles(struct run *r);
 void run_lift_remote_caches(struct run *r);
 /* Checks the events of the faults, and then those of the failure of their writer or of the controller. */
 void run_audit_events(struct run *r);
+void event_trial_run(struct run *r);
 
 #endif

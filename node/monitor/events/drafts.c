@@ -88,7 +88,7 @@ static void remove_draft(struct cluster_events *e, struct draft *d)
 
 static int64_t cluster_time_at(const struct cluster_events *e, uint64_t ms)
 {
-    return cluster_time_ms(e->service->cluster) + ((int64_t)ms - (int64_t)events_now_ms(e));
+    return (int64_t)ms + e->clock_offset_ms;
 }
 
 const cluster_event *events_find_newest(const struct cluster_events *e,
@@ -202,6 +202,10 @@ static void on_turn(struct env_timer *timer)
 {
     struct cluster_events *e = container_of(timer, struct cluster_events, turn);
     const uint64_t sequence = e->log.sequence;
+    const int64_t offset_ms = cluster_time_ms(e->service->cluster) - (int64_t)events_now_ms(e);
+    /* Both clocks are rounded, which must not reorder the events of one millisecond. */
+    if (llabs(offset_ms - e->clock_offset_ms) > 2)
+        e->clock_offset_ms = offset_ms;
     for (struct list *node = list_first(&e->drafts), *next; node != &e->drafts; node = next) {
         struct draft *d = LIST_ITEM(node, struct draft, node);
         next = node->next;

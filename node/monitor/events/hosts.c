@@ -239,6 +239,14 @@ uint64_t hosts_failure_ms(const struct cluster_events *e, uint32_t node_id, uint
     return has_failed ? contact_ms : 0;
 }
 
+uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_t failure_ms)
+{
+    const struct watched_host *h = id_map_find(&e->hosts, host_id);
+    const uint64_t left_ms = h != NULL && h->left_ms >= failure_ms ? h->left_ms : last_contact_ms(e, host_id);
+    const uint64_t margin_ms = consensus_usual_silence_ms(e->service->consensus, host_id) / 2;
+    return left_ms > failure_ms && left_ms < failure_ms + margin_ms ? left_ms : failure_ms;
+}
+
 /* ---- catching up ---- */
 
 struct replica_count {

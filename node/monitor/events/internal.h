@@ -43,6 +43,7 @@ struct cluster_events {
     struct list drafts;
     unsigned draft_counts[EVENT_CLASSES];
     struct env_timer turn;
+    int64_t clock_offset_ms; /* The cluster time minus env_now_ms. */
     uint64_t last_id;
     uint64_t recorded[EVENT_TYPES];
 
@@ -126,6 +127,9 @@ unsigned hosts_rank(const struct cluster_events *e, uint32_t last_id);
 /* If the node has failed since `since_ms`, returns the time of the last contact before that, and otherwise 0.
  */
 uint64_t hosts_failure_ms(const struct cluster_events *e, uint32_t node_id, uint64_t since_ms);
+/* Returns the time at which the host left together with a core that failed at `failure_ms`, or else that
+ * time. */
+uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_t failure_ms);
 
 /* ---- leader_moves.c and rebalances.c ---- */
 

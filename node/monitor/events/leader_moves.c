@@ -52,8 +52,10 @@ static void count_move(struct cluster_events *e, const struct known_leader *old,
     if (is_failure && !is_blind && target == events_self(e))
         histogram_record(&e->leaderless, gap_ms * NS_PER_MS);
 
+    /* The last contact with one core precedes that with its host, but a cause must precede its effect. */
+    const uint64_t since_ms = old->has_failed ? hosts_left_ms(e, source, old->lost_ms) : old->lost_ms;
     struct draft *d =
-        draft_extend(e, EVENT_TYPE(LEADERS_MOVED), is_failure ? source : 0, "", old->lost_ms, QUIET_MS);
+        draft_extend(e, EVENT_TYPE(LEADERS_MOVED), is_failure ? source : 0, "", since_ms, QUIET_MS);
     if (d == NULL)
         return;
     d->event.severity = is_failure ? EVENT_SEVERITY(WARNING) : EVENT_SEVERITY(INFO);

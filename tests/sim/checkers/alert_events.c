@@ -1,7 +1,7 @@
 /* Reads the topic __events from its leader; see alert_events.h. */
+#include "tests/sim/checkers/alert_events.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
-#include "tests/sim/checkers/alert_events.h"
 #include <inttypes.h>
 
 static void on_created(struct cluster_op *op)
@@ -14,8 +14,10 @@ static void on_created(struct cluster_op *op)
 bool alert_events_set_up(struct alert_events *e)
 {
     struct sim_node *n = cluster_controller_node(e->cluster);
-    if (e->firing == NULL)
+    if (e->firing == NULL) {
         e->firing = json_object();
+        e->ids = json_object();
+    }
     if (!e->is_created && !e->is_busy && n != NULL) {
         e->is_busy = true;
         cluster_create_internal_topic(n->node->cluster, &e->creation, EVENTS_TOPIC, 1, on_created);
@@ -40,11 +42,26 @@ struct sim_node *alert_events_writer(const struct alert_events *e)
     return NULL;
 }
 
+static void check_other_event(struct alert_events *e, const struct record *r, const json_t *event)
+{
+    const char *id = json_string_value(json_object_get(event, "id"));
+    if (json_object_get(e->ids, id) != NULL)
+        history_fail(e->history, "the event %s appears again at offset %" PRId64, id, r->offset);
+    if (strcmp(json_string_value(json_object_get(event, "severity")), "error") == 0)
+        history_fail(e->history, "the event %s is an error, which only an alert may be", id);
+    json_object_set_new(e->ids, id, json_true());
+}
+
 static void check_event(struct alert_events *e, const struct record *r)
 {
     const char *key = (const char *)r->key, *state = "", *code = "";
     int node_id = 0;
     json_t *event = json_loadb((const char *)r->value, r->value_size, 0, NULL);
+    if (json_object_get(event, "id") != NULL) {
+        check_other_event(e, r, event);
+        json_decref(event);
+        return;
+    }
     bool was_firing = json_object_deln(e->firing, key, r->key_size) == 0;
     if (json_unpack(event, "{ss ss s?i}", "state", &state, "code", &code, "node", &node_id) != 0 ||
         strcmp(state, was_firing ? "resolved" : "firing") != 0)

@@ -1,5 +1,6 @@
 /* Verifies the topic __events after the faults of a run:
  * - The events of each alert alternate between firing and resolved.
+ * - No other event appears twice, or has the severity error.
  * - The topic comes to report exactly those nodes as down that are down. */
 #ifndef SIM_CHECKERS_ALERT_EVENTS_H
 #define SIM_CHECKERS_ALERT_EVENTS_H
@@ -18,6 +19,7 @@ struct alert_events {
     struct fetch_req fetch;
     int64_t next_offset;
     json_t *firing;      /* An object whose members are the keys of the firing alerts. */
+    json_t *ids;         /* Likewise, the ids of the other events. */
     uint32_t down_nodes; /* According to the events, as a mask of cluster_node_bit. */
 };
 

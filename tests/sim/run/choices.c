@@ -271,7 +271,7 @@ bool run_has_events(const struct run *r)
 {
     const struct run_options *o = r->options;
     if (!is_mixed(o))
-        return o->sabotage == SABOTAGE_EVENTS_UNREAD;
+        return is_between(o->sabotage, SABOTAGE_EVENTS_UNREAD, SABOTAGE_EVENTS_NOT_COPIED);
     return !o->judges_pauses && !o->has_tiny_limits && !run_is_short(o) && !run_has_membership(o) &&
            r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
 }

@@ -71,6 +71,24 @@ static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace
     client_close(&admin);
 }
 
+static void test_rebalance_of_every_kind_of_consumer_group_is_an_event(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    local_nodes_connect(&cluster, 0, &admin);
+    for (unsigned i = 0; i < GROUPS; i++)
+        start_group(groups[i].name, groups[i].kind);
+    sim_run_for(cluster.sim, 2 * NS_PER_S);
+    for (unsigned i = 0; i < GROUPS; i++) {
+        char text[96];
+        snprintf(text, sizeof(text), "'group':'%s','members':1", groups[i].name);
+        assert_int_equal(result_has("listEvents", "{}", text),
+                         groups[i].kind == GROUP_KIND_NATIVE || groups[i].kind == GROUP_KIND_CLASSIC);
+    }
+    client_close(&native_member);
+    client_close(&admin);
+}
+
 static void test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group(void **state)
 {
     (void)state;
@@ -369,6 +387,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
+        TEST(test_rebalance_of_every_kind_of_consumer_group_is_an_event),
         TEST(test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group),
         cmocka_unit_test_teardown(
             test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace,

@@ -106,6 +106,7 @@ static const struct rule_row native_rows[] = {
     {CALL("getTopicHistory", "{'topic': '$TOPIC'}"), {TOPIC(DESCRIBE)}},
     {CALL("getGroupHistory", "{'group': '$GROUP'}"), {GROUP(DESCRIBE)}},
     {CALL("listAlerts", "{}"), {CLUSTER(MONITOR)}},
+    {CALL("listEvents", "{}"), {CLUSTER(MONITOR)}},
     {CALL("getNodeSettings", "{'node': 1}"), {CLUSTER(DESCRIBE_CONFIGS)}},
     {CALL("getNodeLog", "{'node': 1}"), {CLUSTER(DESCRIBE)}},
     {CALL("getNodeMetrics", "{'node': 1}"), {CLUSTER(MONITOR)}},

@@ -47,7 +47,7 @@ static const char *const passive_requests[] = {
     "api: unpinPartition, getBackup, shortenHistory, listRestorePoints, startVerification, getVerification",
     "api: cancelVerification, takeOverBackup, releaseBackup, restartBackup, getBalance, getMoves",
     "api: pauseBalancer, resumeBalancer, summarizeDeadLetters, countMessages, discardMessages, getFlows",
-    "api: getNodeSettings, getNodeLog, getNodeMetrics, listLosses, getLoss, acceptLoss",
+    "api: getNodeSettings, getNodeLog, getNodeMetrics, listLosses, getLoss, acceptLoss, listEvents",
     "api: listNodes, getHistory, listAlerts, listConnections, closeConnection, listLimits, getTopicHistory",
     "api: getQueueHistory, getGroupHistory, listOperations, getOperation, listRedrives, getRedrive",
     "api: cancelRedrive, startClone, getClone, cancelClone, getRestore, startRestore, cancelRestore",
