@@ -149,6 +149,9 @@ static void test_alert_and_its_event_have_wall_times(void **state)
     require("listAlerts", "{}");
     json_t *alert = json_array_get(json_object_get(scene.result, "items"), 0);
     assert_in_range(json_integer_value(json_object_get(alert, "since_ms")), woke_ms, wall_ms());
+    require("listEvents", "{'since_ms':%lld}", (long long)woke_ms);
+    alert = json_array_get(json_object_get(scene.result, "items"), 0);
+    assert_in_range(json_integer_value(json_object_get(alert, "time_ms")), woke_ms, wall_ms());
 
     require("readRecords", "{'topic':'" EVENTS_TOPIC "','partition':0}");
     json_t *record = json_array_get(json_object_get(scene.result, "records"), 0);
