@@ -3,6 +3,7 @@
 //
 // Invariant: data reaches the page only as text or as an encoded part of a link.
 import { dialogHost } from './components/dialog.js';
+import { Failover, movedNote } from './components/failover.js';
 import { emptyState, errorNote, icon } from './components/widgets.js';
 import { logOut, resumeSession, session } from './core/api.js';
 import { resource } from './core/resource.js';
@@ -14,6 +15,7 @@ import { Backup, modeBanner } from './pages/backup.js';
 import { Connections } from './pages/connections.js';
 import { Definitions } from './pages/definitions.js';
 import { Docs } from './pages/docs.js';
+import { Events } from './pages/events.js';
 import { Exchange, Exchanges } from './pages/exchanges.js';
 import { Flows } from './pages/flows.js';
 import { Group, Groups } from './pages/groups.js';
@@ -32,6 +34,7 @@ import { Trace } from './pages/trace.js';
 const MENU = Object.freeze({
   Observe: [
     { id: '', title: 'Overview', index: Overview },
+    { id: 'events', title: 'Events', index: Events },
     { id: 'flows', title: 'Flows', index: Flows },
     { id: 'trace', title: 'Trace', index: Trace, item: Trace },
   ],
@@ -95,10 +98,9 @@ const Shell = component(() => {
         </nav>
       </aside>
       <main ref=${node => { main = node; }} tabindex="-1" class="stack">
-        ${me.error && !me.error.status ? html`
-          <p class="note bad" role="alert">
-            The node that serves this console does not respond, so this page is out of date. The console keeps trying. Every other node serves it too.
-          </p>` : !me.data && errorNote(me.error)}
+        ${movedNote()}
+        ${Failover({ isLost: me.error?.status === 0, isUnverified: me.error?.status === 503 && !me.data })}
+        ${me.error?.status > 0 && !me.data && errorNote(me.error)}
         ${me.error?.code === 'not_ready' && html`
           <p class="note warn">
             This node may not know your login, because it is cut off or was restored.

@@ -27,7 +27,7 @@ from tls_node import TlsNode
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "connections", "limits", "definitions", "backup", "losses", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "policies", "schemas", "flows", "trace", "nodes", "events", "connections", "limits", "definitions", "backup", "losses", "access", "docs"]
 
 
 def quote(name):
@@ -135,6 +135,7 @@ def test_story():
         tab.shows("Node 2 is down")
         c.local("restart", "2")
         report_delay(tab, "All 3 nodes are up")
+        tab.page.route("**/livez", lambda route: route.abort())  # The browser reaches no other node, so the page stays.
         c.local("kill", "1")
         tab.shows("The node that serves this console does not respond")
         tab.shows("The state of the cluster is unknown")
@@ -176,6 +177,7 @@ def test_nodes():
         tab.shows("Do not stop node 3 now")
         c.local("restart", "2")
         tab.shows("Node 3 can be stopped")
+        tab.page.route("**/livez", lambda route: route.abort())
         c.local("kill", "1")
         expect(tab.main).not_to_contain_text("can be stopped")
 

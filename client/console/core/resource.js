@@ -2,7 +2,7 @@
 import { request, session } from './api.js';
 import { onRemove, redraw, watch } from './view.js';
 
-const RATE_SAMPLES = 5; // A rate is the average over this many responses.
+const RATE_SAMPLES = 5; // A rate is the average over this many responses, unless the option `rateSamples` gives another number.
 const WHOLE_LIST = /(?<=[?&])limit=all(?=&|$)/;
 const LIST_STEP = 500, LIST_MAX = 10000; // In items.
 
@@ -28,9 +28,10 @@ class Resource {
   data = null; // The last result. It remains while the node is unavailable.
   error = null;
   samples = [];
-  #url; #everyMs; #timeoutMs; #timer; #controller;
+  #url; #everyMs; #timeoutMs; #rateSamples; #timer; #controller;
 
-  constructor({ everyMs, timeoutMs }) {
+  constructor({ everyMs, timeoutMs, rateSamples = RATE_SAMPLES }) {
+    this.#rateSamples = rateSamples;
     this.#everyMs = everyMs;
     this.#timeoutMs = timeoutMs;
   }
@@ -72,7 +73,7 @@ class Resource {
     const { signal } = this.#controller = new AbortController();
     try {
       const data = await get(url, { signal, timeoutMs: this.#timeoutMs });
-      const samples = [...this.samples, { data, timeMs: performance.now() }].slice(-RATE_SAMPLES);
+      const samples = [...this.samples, { data, timeMs: performance.now() }].slice(-this.#rateSamples);
       if (!signal.aborted) Object.assign(this, { data, error: null, samples });
     } catch (error) {
       if (!signal.aborted) Object.assign(this, { error, samples: [] }, [403, 404].includes(error.status) && { data: null });

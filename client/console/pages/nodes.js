@@ -1,6 +1,8 @@
 // The list of nodes, and one node.
 import { AlertList } from '../components/alerts.js';
+import { EventList } from '../components/cluster_events.js';
 import { ask } from '../components/dialog.js';
+import { NodeControls } from '../components/local.js';
 import { dataTable, emptyState, errorNote, keyFigure, numberCell, pageHeader, pageTabs, SearchBox, usageBar, whenLoaded } from '../components/widgets.js';
 import { change, path } from '../core/api.js';
 import * as fmt from '../core/format.js';
@@ -33,7 +35,7 @@ export const NodeTable = component(props => {
     rows: props.cluster.nodes.map(node => withUsage(node, usage)),
     cells: row => html`
       <td><a href=${link('nodes', row.id)}><b>Node ${row.id}</b></a><br><small class="muted">${row.version.split('/').pop()}</small></td>
-      <td>${stateBadges(row, props.cluster)}${coresLine(row)}</td>
+      <td>${stateBadges(row, props.cluster)}${coresLine(row)}${NodeControls({ id: row.id })}</td>
       <td>${row.host} <span class="muted">${row.rack}</span></td>
       <td data-value=${row.disk_used_bytes}>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
       <td data-value=${row.memory_bytes}>${usageBar(row.memory_bytes, row.memory_budget_bytes)}</td>
@@ -154,6 +156,7 @@ export const NodePage = component(({ name }) => {
         ${keyFigure('Use of memory-bytes', usageBar(node.memory_bytes, node.memory_budget_bytes))}
       </dl>
       ${errorNote(stopCheck.error) || (stopCheck.data && stopVerdict(node.id, stopCheck.data))}
+      ${EventList({ filter: event => event.node === node.id, query: { node: node.id }, isOptional: true })}
       ${pageTabs({ '': 'Listeners', settings: 'Settings', log: 'Log' })}
       ${currentTab(node)}`;
   }
@@ -163,8 +166,9 @@ export const NodePage = component(({ name }) => {
   return () => {
     const node = current();
     return html`
-      ${pageHeader({ parent: 'Nodes', title: `Node ${name}`, summary: node && !cluster.error && summary(node) }, node?.alive && html`
-        <button onclick=${() => (node.draining ? askToUndrain : askToDrain)(node.id)}>${node.draining ? 'Undrain' : 'Drain'}</button>`)}
+      ${pageHeader({ parent: 'Nodes', title: `Node ${name}`, summary: node && !cluster.error && summary(node) }, html`
+        ${NodeControls({ id: Number(name) })}
+        ${node?.alive && html`<button onclick=${() => (node.draining ? askToUndrain : askToDrain)(node.id)}>${node.draining ? 'Undrain' : 'Drain'}</button>`}`)}
       ${whenLoaded(cluster, ({ problems }) => (node ? content(withUsage(node, usage), problems) : emptyState('There is no such node', 'It may have left the cluster.')))}`;
   };
 });
