@@ -6,7 +6,7 @@
 #include "tests/cluster/support/raw.h"
 #include "tests/cluster/support/scrape.h"
 
-#include "client/cli/demo/source.h"
+#include "client/cli/workload/source.h"
 #include "proto/bytes.h"
 #include "proto/kafka/codec.h"
 #include "proto/schema/peer.pb-c.h"
@@ -549,7 +549,7 @@ static void flood_start(struct fixture *s, struct workload *f, uint64_t count)
     *f = (struct workload){.bootstrap = s->bootstrap,
                            .topic = "flood",
                            .count = count,
-                           .source = demo_orders,
+                           .source = workload_orders,
                            .readers = no_readers,
                            .idle_timeout_ms = 20000};
     assert_true(workload_start(f));

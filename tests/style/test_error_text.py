@@ -19,7 +19,6 @@ BUFFER_PARAMETER = re.compile(rf"(?<!const )char \*(?:\w+_)?{WORDS},\s+size_t (?
 
 # These files read text that is not one of our errors. Each has the number of its searches, and the reason.
 FOREIGN_TEXT = {
-    "client/cli/demo/mails.c": (2, "the demo verifies the text that its own consumer gave"),
     "client/cli/pipe/value.c": (1, "jq quotes the input in its errors"),
     "node/frontend/common/api/operation_match.c": (1, "Jansson quotes the input in its errors"),
     "node/security/oidc.c": (2, "the field `error` of OAuth is a code"),

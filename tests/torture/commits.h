@@ -6,7 +6,7 @@
 #ifndef TESTS_TORTURE_COMMITS_H
 #define TESTS_TORTURE_COMMITS_H
 
-#include "client/cli/workload/verifier.h"
+#include "tests/cluster/support/verifier.h"
 
 /* Must be zero-initialized. Offset 0 also means that nothing is committed. */
 struct commits {

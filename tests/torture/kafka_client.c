@@ -1,7 +1,7 @@
 /* Spawns a Kafka driver process, feeds it records and reads its events. */
 #include "tests/torture/kafka_client.h"
 
-#include "client/cli/demo/source.h"
+#include "client/cli/workload/source.h"
 #include "proto/util/minmax.h"
 #include "tests/cluster/support/users.h"
 #include "tests/torture/torture.h"
@@ -84,7 +84,7 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
                                                  client->name, &client->name, 1, &user)) {
         fail_msg("%s", scenario->cluster.error);
     }
-    kafka_verifier_init(&client->verifier, demo_orders, options->count);
+    kafka_verifier_init(&client->verifier, workload_orders, options->count);
     snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scenario->cluster.directory,
              client->name);
     int status = driver_start(&client->driver, client->command, &scenario->cluster, client->name,

@@ -19,7 +19,7 @@
 #ifndef TORTURE_KAFKA_VERIFIER_H
 #define TORTURE_KAFKA_VERIFIER_H
 
-#include "client/cli/workload/workload.h"
+#include "tests/cluster/support/workload.h"
 #include "tests/torture/commits.h"
 
 /* Only one thread may call kafka_verifier_enter. Other threads may read the atomic fields, and may read

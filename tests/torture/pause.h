@@ -4,7 +4,7 @@
 #ifndef TESTS_TORTURE_PAUSE_H
 #define TESTS_TORTURE_PAUSE_H
 
-#include "client/cli/workload/verifier.h"
+#include "tests/cluster/support/verifier.h"
 
 /* docs/internals/testing.md explains the value. */
 enum { PAUSE_LIMIT_MS = 15000 };

@@ -34,6 +34,10 @@ static int check(const struct benchmark *b)
                   "--topic reads existing records; omit --partitions, --record-size, --keys and --acks");
         return CLI_USAGE;
     }
+    if (load->one_in_flight && strcmp(load->acks, "0") == 0) {
+        cli_error(b->command, "--one-in-flight needs acknowledgements: omit --acks 0");
+        return CLI_USAGE;
+    }
     struct flotilla_options *library = flotilla_options_create();
     bool ok = cli_set(b->command, library, "acks", load->acks);
     flotilla_options_destroy(library);

@@ -42,7 +42,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
         if (run->result->failed++ == 0) {
             snprintf(run->result->error, sizeof(run->result->error), "%s", d->message);
         }
-    } else if (is_sampled(run->load, intended_ns(d->opaque))) {
+    } else if (d->durability != FLOTILLA_DURABLE_NONE && is_sampled(run->load, intended_ns(d->opaque))) {
         samples_add(&run->result->acknowledged, now - intended_ns(d->opaque));
     }
     run->last_ns = now;

@@ -1,419 +1,334 @@
-/* The command `flotilla demo`. It sends orders to four consumer groups, kills a node halfway through, and
- * verifies that every group received every acknowledged order. It then uses a queue (mails.h). */
-#include "client/cli/base/cli.h"
-#include "client/cli/demo/mails.h"
-#include "client/cli/demo/source.h"
-#include "client/cli/demo/view.h"
+/* The command `flotilla demo`, which runs a drill on a local cluster and follows one order through it: the
+ * group scales, the queue's worker fails that order, the node that leads it is killed, and the queue retries
+ * it on the new leader. */
+#include "client/cli/drill/report.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
+#include "client/cli/queues/time_line.h"
+#include "client/cli/util/operation.h"
+#include "client/cli/util/screen.h"
 #include "proto/util/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#define TOPIC "order.created"
+#define GROUP "inventory"
+#define QUEUE "email"
 
 enum {
     NODES = 3,
     PARTITIONS = 6,
-    RESTART_AFTER_MS = 3000,
-    TICK_MS = 200,
+    TICK_MS = 50,
+    RESTART_AFTER_MS = 2000,
     STATUS_TIMEOUT_MS = 250,
-    /* Minimum duration, which leaves time to watch the failover even with few messages. */
-    SECONDS_MIN = 5
+    TIMEOUT_MS = 20000,
+    PAUSE_MIN_MS = 5,
+    PREVIEW_SIZE = 32,
+    SECONDS_MIN = 4, /* Leaves time to watch the story even with few orders. */
 };
 
-static const char topic_name[] = "order.created";
-static const char *const groups[] = {"email", "inventory", "analytics", "recommendation"};
-enum { GROUPS = sizeof(groups) / sizeof(groups[0]) };
+/* The step of the story that comes next. */
+enum step { STEP_SCALE, STEP_SCALED, STEP_KILL, STEP_RETRY, STEP_RESTART, STEP_VERIFY };
 
 struct demo {
     const struct cli_command *command;
+    bool json, keep;
     struct local_cluster cluster;
-    struct workload workload;
-    struct demo_file file;
-    struct flotilla_client *client;
-    char bootstrap[256];
     struct guard guard;
-    struct demo_view view;
-    bool json;
-    bool keep;
-    unsigned victim; /* The killed node, or 0 before the kill. */
-    uint64_t killed_ns;
-    bool recovery_reported;
-    bool restarted;
-    /* Number of partitions that each node leads. Index 0 counts those without a leader. */
-    uint32_t leads[NODES + 1];
-    struct demo_node_view nodes[NODES];
+    struct flotilla_client *client;
+    char bootstrap[256], order[32];
+    struct drill *drill;
+    struct drill_meter meter;
+    struct screen screen;
+    enum step step;
+    unsigned victim; /* The killed node, or 0. */
+    int64_t killed_ms;
+    unsigned leads[NODES + 1]; /* The partitions that each node leads. Index 0 counts those without one. */
+    unsigned order_leader;
 };
 
-static void count_leaders(const struct flotilla_topic_info *info, uint32_t *leads)
+/* Adds a line to the story, above the part that is redrawn. */
+__attribute__((format(printf, 2, 3))) static void tell(struct demo *d, const char *format, ...)
 {
-    memset(leads, 0, (NODES + 1) * sizeof(*leads));
-    for (size_t i = 0; i < info->partition_count; i++) {
-        uint32_t leader = info->partitions[i]->leader_id;
-        leads[leader <= NODES ? leader : 0]++;
-    }
+    va_list arguments;
+    if (d->json)
+        return;
+    screen_erase(&d->screen);
+    va_start(arguments, format);
+    vprintf(format, arguments);
+    va_end(arguments);
+    putchar('\n');
+    fflush(stdout);
+}
+
+static bool cluster_failed(struct demo *d)
+{
+    screen_erase(&d->screen);
+    cli_error(d->command, "%s", d->cluster.error);
+    return false;
 }
 
 static void refresh_leaders(struct demo *d)
 {
     const struct flotilla_topics *list = NULL;
-    if (flotilla_topic_list(d->client, STATUS_TIMEOUT_MS, &list, NULL, 0) != 0) {
+    if (flotilla_topic_list(d->client, STATUS_TIMEOUT_MS, &list, NULL, 0) != 0)
         return;
-    }
+    memset(d->leads, 0, sizeof(d->leads));
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->topics[i]->name, topic_name) == 0) {
-            count_leaders(list->topics[i], d->leads);
+        const struct flotilla_topic_info *t = list->topics[i];
+        for (size_t p = 0; strcmp(t->name, TOPIC) == 0 && p < t->partition_count; p++) {
+            const unsigned leader = t->partitions[p]->leader_id <= NODES ? t->partitions[p]->leader_id : 0;
+            d->leads[leader]++;
+            if (p == d->drill->plan.traced % PARTITIONS)
+                d->order_leader = leader;
         }
     }
     flotilla_result_free(list);
 }
 
-static void show(struct demo *d, bool last)
+static void draw(struct demo *d)
 {
+    FILE *out = screen_begin(&d->screen);
+    fputs("\n", out);
     for (unsigned id = 1; id <= NODES; id++) {
-        d->nodes[id - 1].down = local_node_state(&d->cluster, id, NULL) == LOCAL_DOWN;
-        d->nodes[id - 1].leads = d->leads[id];
+        const bool is_down = local_node_state(&d->cluster, id, NULL) == LOCAL_DOWN;
+        fprintf(out, "  %snode %u ", cli_colour(stdout, is_down ? CLI_RED : CLI_GREEN), id);
+        fprintf(out, is_down ? "is dead " : "leads %u ", d->leads[id]);
+        fprintf(out, "%s ", cli_colour(stdout, CLI_PLAIN));
     }
-    demo_view_show(&d->view, &d->workload, d->nodes, NODES, last);
+    fputs("\n\n", out);
+    drill_meter_update(&d->meter, d->drill);
+    drill_print_flows(out, d->drill, &d->meter);
+    screen_show(&d->screen);
 }
 
-/* ---- fault injection ---- */
+/* ---- the story ---- */
 
-static bool kill_busiest(struct demo *d)
+/* Returns the length of the pause of the writes that the kill has caused, or -1 if there was none. */
+static int64_t failover_ms(const struct demo *d)
 {
-    const struct flotilla_topic_info *info = NULL;
-    bool affected[VERIFIER_PARTITIONS_MAX] = {false};
-    char error[256] = "";
-    if (flotilla_topic_describe(d->client, topic_name, 5000, &info, error, sizeof(error)) != 0) {
-        cli_error(d->command, "cannot find the partition leaders: %s", error);
-        return false;
-    }
-    count_leaders(info, d->leads);
-    for (unsigned id = 1; id <= NODES; id++) {
-        if (d->victim == 0 || d->leads[id] > d->leads[d->victim]) {
-            d->victim = id;
-        }
-    }
-    for (size_t i = 0; i < info->partition_count; i++) {
-        affected[i] = info->partitions[i]->leader_id == d->victim;
-    }
-    flotilla_result_free(info);
-    if (!local_signal(&d->cluster, d->victim, SIGKILL)) {
-        cli_error(d->command, "%s", d->cluster.error);
-        return false;
-    }
-    workload_mark_fault(&d->workload, affected);
-    d->killed_ns = cli_now_ns();
-    demo_view_event(&d->view, "kill -9 of node %u, which led %" PRIu32 " of %d partitions", d->victim,
-                    d->leads[d->victim], PARTITIONS);
+    int64_t longest_ms = -1;
+    pthread_mutex_lock(&d->drill->lock);
+    const struct pauses *pauses = &d->drill->pauses;
+    for (const struct pause *p = pauses->items; d->victim != 0 && p < pauses->items + pauses->count; p++)
+        if (p->flow == FLOW_WRITES && p->end_ms >= d->killed_ms && p->start_ms <= d->killed_ms + TICK_MS &&
+            p->longest_ms > longest_ms)
+            longest_ms = p->longest_ms;
+    pthread_mutex_unlock(&d->drill->lock);
+    return longest_ms;
+}
+
+static bool kill_leader(struct demo *d)
+{
+    d->victim = d->order_leader;
+    d->killed_ms = drill_now_ms(d->drill);
+    if (!local_signal(&d->cluster, d->victim, SIGKILL))
+        return cluster_failed(d);
+    tell(d, "3. Its worker fails %s, and then node %u, which leads it, gets %skill -9%s.", d->order, d->victim,
+         cli_colour(stdout, CLI_RED), cli_colour(stdout, CLI_PLAIN));
     return true;
+}
+
+static void tell_retry(struct demo *d)
+{
+    char pause[64] = "";
+    const int64_t pause_ms = failover_ms(d);
+    if (pause_ms >= 0)
+        snprintf(pause, sizeof(pause), " Writes paused for %" PRId64 " ms.", pause_ms);
+    tell(d, "4. Node %u takes over, and the queue retries the order.%s", d->order_leader, pause);
 }
 
 static bool restart_victim(struct demo *d)
 {
-    d->restarted = true;
-    if (!local_wait_down(&d->cluster, d->victim, 5000) || !local_start_node(&d->cluster, d->victim)) {
-        cli_error(d->command, "%s", d->cluster.error);
-        return false;
-    }
-    demo_view_event(&d->view, "node %u restarted", d->victim);
+    if (!local_wait_down(&d->cluster, d->victim, TIMEOUT_MS) || !local_start_node(&d->cluster, d->victim))
+        return cluster_failed(d);
+    tell(d, "5. Node %u restarts. Every order is read back and checked.", d->victim);
     return true;
 }
 
-static void report_recovery(struct demo *d)
+static bool step_is_due(const struct demo *d)
 {
-    double recovery_ms = workload_first_recovery_ms(&d->workload);
-    if (!d->recovery_reported && recovery_ms >= 0) {
-        d->recovery_reported = true;
-        demo_view_event(&d->view, "its partitions accept records again, %.1f ms after the kill", recovery_ms);
+    struct drill *drill = d->drill;
+    pthread_mutex_lock(&drill->lock);
+    const uint64_t sent = drill->sent;
+    pthread_mutex_unlock(&drill->lock);
+    switch (d->step) {
+    case STEP_SCALE:
+        return sent >= drill->plan.count / 8;
+    case STEP_SCALED:
+        return drill->members == DRILL_MEMBERS_MAX;
+    case STEP_KILL:
+        return drill->traced_deliveries > 0 && d->order_leader != 0;
+    case STEP_RETRY:
+        return drill->traced_deliveries > 1 && d->order_leader != 0 && d->order_leader != d->victim;
+    case STEP_RESTART:
+        return drill_now_ms(drill) - d->killed_ms >= RESTART_AFTER_MS || drill->phase > DRILL_LOADING;
+    case STEP_VERIFY:
+        break;
     }
+    return false;
 }
 
-static bool restart_is_due(const struct demo *d)
+/* Returns false after printing an error. */
+static bool take_step(struct demo *d)
 {
-    return d->killed_ns != 0 && !d->restarted && cli_now_ns() - d->killed_ns > RESTART_AFTER_MS * 1000000ull;
+    switch (d->step++) {
+    case STEP_SCALE:
+        d->drill->members_wanted = DRILL_MEMBERS_MAX;
+        break;
+    case STEP_SCALED:
+        tell(d, "2. The group " GROUP " scales to %d members. The queue " QUEUE " gets each order too.",
+             DRILL_MEMBERS_MAX);
+        break;
+    case STEP_KILL:
+        return kill_leader(d);
+    case STEP_RETRY:
+        tell_retry(d);
+        break;
+    case STEP_RESTART:
+        return restart_victim(d);
+    case STEP_VERIFY:
+        break;
+    }
+    return true;
 }
 
-static bool run_scenario(struct demo *d)
+/* Returns false after printing an error. */
+static bool run_story(struct demo *d)
 {
-    bool ok = true;
-    while (ok && !workload_finished(&d->workload)) {
+    struct drill *drill = d->drill;
+    /* On a slow machine, the story can outlast the verification. */
+    while (!drill_is_over(drill) ||
+           (d->step < STEP_VERIFY && drill_now_ms(drill) - drill->progress_ms < TIMEOUT_MS)) {
         cli_sleep_ms(TICK_MS);
-        if (d->killed_ns == 0 && d->workload.verifier.acknowledged >= d->workload.count / 2) {
-            ok = kill_busiest(d);
-        } else if (restart_is_due(d)) {
-            ok = restart_victim(d);
-        }
-        report_recovery(d);
         refresh_leaders(d);
-        show(d, false);
+        if (step_is_due(d) && !take_step(d))
+            return false;
+        if (!d->json && screen_is_available())
+            draw(d);
     }
-    return ok && (d->killed_ns == 0 || d->restarted || restart_victim(d));
+    screen_erase(&d->screen);
+    return true;
 }
 
-/* ---- results ---- */
+/* ---- the result ---- */
 
-struct result {
-    struct verifier_result total; /* Counts summed over all groups. */
-    uint64_t read[GROUPS];
-    bool clean;    /* No acknowledged record was lost, duplicated, reordered or altered. */
-    bool complete; /* Every record was acknowledged. */
-};
-
-static struct result verify(const struct demo *d)
+/* Removes what would make the lines of the trace wider than 80 columns. */
+static void abbreviate(json_t *message)
 {
-    struct result r = {.clean = true};
-    r.total.acknowledged = d->workload.verifier.acknowledged;
-    for (unsigned i = 0; i < GROUPS; i++) {
-        struct verifier_result v = verifier_check(&d->workload.verifier, &d->workload.reader[i].verifier);
-        r.read[i] = v.read;
-        r.total.lost += v.lost;
-        r.total.duplicated += v.duplicated;
-        r.total.out_of_order += v.out_of_order;
-        r.total.altered += v.altered;
-        r.clean = r.clean && verifier_is_clean(&v);
+    const char *value = cli_member_text(message, "value");
+    json_t *event;
+    size_t i;
+    if (strlen(value) > PREVIEW_SIZE) {
+        int size = PREVIEW_SIZE - 3;
+        while ((value[size] & 0xc0) == 0x80)
+            size--;
+        json_object_set_new(message, "value", json_sprintf("%.*s...", size, value));
     }
-    r.complete = r.total.acknowledged == d->workload.count;
-    return r;
+    json_array_foreach(cli_member(json_array_get(cli_member(message, "queues"), 0), "events"), i, event)
+        json_object_del(event, "address");
 }
 
-/* Returns JSON null for a negative time, which means that there was no kill or no acknowledgement after
- * it. */
-static json_t *milliseconds_json(double milliseconds)
+static void print_result(const struct demo *d, json_t *trace)
 {
-    return milliseconds >= 0 ? json_real(milliseconds) : json_null();
-}
-
-static json_t *mails_json(const struct mail_result *m)
-{
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:I, s:I, s:b}", "confirmed",
-                     (json_int_t)m->confirmed, "delivered", (json_int_t)m->delivered, "delivered_twice",
-                     (json_int_t)m->duplicated, "failed_attempts", (json_int_t)m->failed_attempts,
-                     "dead_letters", (json_int_t)m->dead_letters, "dead_reason", m->dead_reason, "dead_error",
-                     m->dead_error, "redriven", (json_int_t)m->redriven, "left", (json_int_t)m->left,
-                     "correct", demo_mails_are_correct(m));
-}
-
-static void print_json(const struct demo *d, const struct result *r, const struct mail_result *mails)
-{
-    json_t *read = json_object();
-    for (unsigned i = 0; i < GROUPS; i++) {
-        json_object_set_new(read, groups[i], json_integer((json_int_t)r->read[i]));
-    }
-    json_t *root = json_pack(
-        "{s:I, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:I}", "acked", (json_int_t)r->total.acknowledged, "read",
-        read, "lost", (json_int_t)r->total.lost, "duplicated", (json_int_t)r->total.duplicated,
-        "out_of_order", (json_int_t)r->total.out_of_order, "altered", (json_int_t)r->total.altered,
-        "failover_ms", milliseconds_json(workload_first_recovery_ms(&d->workload)), "failover_last_ms",
-        milliseconds_json(workload_last_recovery_ms(&d->workload)), "killed_node", (json_int_t)d->victim);
-    json_object_set_new(root, "queue", mails != NULL ? mails_json(mails) : json_null());
-    json_dumpf(root, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
-    putchar('\n');
-    json_decref(root);
-}
-
-static void count_row(struct cli_table *t, const char *name, uint64_t count)
-{
-    char text[32];
-    cli_table_cell(t, "%s", name);
-    cli_table_cell(t, "%s", cli_count(text, sizeof(text), count));
-}
-
-static void milliseconds_row(struct cli_table *t, const char *name, double milliseconds)
-{
-    cli_table_cell(t, "%s", name);
-    cli_table_cell(t, milliseconds >= 0 ? "%.1f ms" : "-", milliseconds);
-}
-
-static void print_conclusion(const struct result *r, uint64_t count)
-{
-    bool good = r->clean && r->complete;
-    printf("\n%s", cli_colour(stdout, good ? CLI_GREEN : CLI_RED));
-    if (!r->clean) {
-        fputs("ACKNOWLEDGED DATA WAS LOST OR CORRUPTED.", stdout);
-    } else if (!r->complete) {
-        printf("Nothing acknowledged was lost, but %" PRIu64 " messages were not acknowledged.",
-               count - r->total.acknowledged);
-    } else {
-        fputs("Nothing acknowledged was lost.", stdout);
-    }
-    printf("%s\n", cli_colour(stdout, CLI_PLAIN));
-}
-
-static void print_table(const struct demo *d, const struct result *r)
-{
-    static const char *const headings[] = {"RESULT", ""};
-    static const bool right[] = {false, true};
-    char name[64];
-    struct cli_table *t = cli_table_create(headings, right, 2);
-    count_row(t, "acknowledged", r->total.acknowledged);
-    for (unsigned i = 0; i < GROUPS; i++) {
-        snprintf(name, sizeof(name), "read by %s", groups[i]);
-        count_row(t, name, r->read[i]);
-    }
-    count_row(t, "lost", r->total.lost);
-    count_row(t, "duplicated", r->total.duplicated);
-    count_row(t, "out of order", r->total.out_of_order);
-    count_row(t, "altered", r->total.altered);
-    if (d->victim != 0) {
-        snprintf(name, sizeof(name), "kill -9 of node %u to the next acknowledgement", d->victim);
-        milliseconds_row(t, name, workload_first_recovery_ms(&d->workload));
-        milliseconds_row(t, "kill -9 until all its partitions recovered",
-                         workload_last_recovery_ms(&d->workload));
+    const struct checker_result r = checker_check(&d->drill->checker);
+    char counts[2][32];
+    if (trace != NULL) {
+        printf("\n%s$ flotilla trace %s%s\n", cli_colour(stdout, CLI_CYAN), d->order,
+               cli_colour(stdout, CLI_PLAIN));
+        abbreviate(json_array_get(cli_member(trace, "messages"), 0));
+        time_line_print(cli_member(trace, "messages"));
     }
     putchar('\n');
-    cli_table_print(t, stdout);
-    cli_table_destroy(t);
-    print_conclusion(r, d->workload.count);
+    if (drill_verdict(d->drill) == CLI_OK)
+        printf("%s acknowledged, %" PRIu64 " lost, %" PRIu64 " duplicated, %" PRIu64
+               " reordered, %s delivered again\n",
+               cli_count(counts[0], sizeof(counts[0]), d->drill->checker.acknowledged), r.lost, r.duplicated,
+               r.reordered,
+               cli_count(counts[1], sizeof(counts[1]), r.redelivered[READER_GROUP] + r.redelivered[READER_QUEUE]));
+    else
+        drill_print_counts(d->drill);
+    drill_print_verdict(d->drill);
 }
 
-static void print_mails(const struct mail_result *m)
+static void print_json(const struct demo *d, json_t *trace)
 {
-    static const char *const headings[] = {"RESULT", ""};
-    static const bool right[] = {false, true};
-    struct cli_table *t = cli_table_create(headings, right, 2);
-    count_row(t, "mails confirmed", m->confirmed);
-    count_row(t, "delivered", m->delivered);
-    count_row(t, "delivered twice", m->duplicated);
-    count_row(t, "failed attempts", m->failed_attempts);
-    count_row(t, "dead letters", m->dead_letters);
-    count_row(t, "redriven", m->redriven);
-    count_row(t, "left in the queues", m->left);
-    putchar('\n');
-    cli_table_print(t, stdout);
-    cli_table_destroy(t);
-    bool good = demo_mails_are_correct(m);
-    printf("\n%s%s%s\n", cli_colour(stdout, good ? CLI_GREEN : CLI_RED),
-           good ? "Every mail was delivered once, and the failing one blocked no other."
-                : "THE QUEUE DID NOT DELIVER EVERY MAIL AS EXPECTED.",
-           cli_colour(stdout, CLI_PLAIN));
+    json_t *root = drill_json(d->drill);
+    if (d->victim != 0)
+        json_object_set_new(root, "killed_node", json_integer(d->victim));
+    if (failover_ms(d) >= 0)
+        json_object_set_new(root, "failover_ms", json_integer(failover_ms(d)));
+    if (trace != NULL)
+        json_object_set(root, "trace", trace);
+    cli_print_json(root);
 }
 
-/* ---- the command ---- */
-
-static bool prepare(struct demo *d)
+/* Returns the exit status. */
+static int report(struct demo *d)
 {
-    char error[512] = "", count[32], url[64];
-    demo_view_event(&d->view, "starting %d nodes", NODES);
+    struct error error;
+    json_t *trace = NULL;
+    int failure = cli_client_call(d->client, "getTrace", json_pack("{ss}", "id", d->order), false, TIMEOUT_MS,
+                                  &trace, &error);
+    d->json ? print_json(d, trace) : print_result(d, trace);
+    json_decref(trace);
+    fflush(stdout);
+    int status = drill_verdict(d->drill);
+    if (status != CLI_OK)
+        return status;
+    if (failure != 0)
+        cli_error(d->command, "cannot trace %s: %s", d->order, error.message);
+    else if (d->step < STEP_VERIFY || d->drill->checker.failed > 0)
+        cli_error(d->command, "the cluster did not complete every step; run it with --keep to see the logs");
+    else
+        return CLI_OK;
+    return CLI_FAILED;
+}
+
+/* ---- the cluster ---- */
+
+/* Returns the exit status. */
+static int run_demo(struct demo *d, struct drill_plan *plan)
+{
+    struct error error;
+    char count[32];
+    bool has_topic;
+    tell(d, "%sOne order survives a failing worker and a crash, on %d local nodes%s", cli_colour(stdout, CLI_BOLD),
+         NODES, cli_colour(stdout, CLI_PLAIN));
     if (!(d->keep ? local_scratch_kept : local_scratch)(&d->cluster, NODES)) {
-        cli_error(d->command, "%s", d->cluster.error);
-        return false;
-    }
-    if (local_console_url(&d->cluster, url, sizeof(url))) {
-        demo_view_event(&d->view, "console: %s", url);
+        cluster_failed(d);
+        return CLI_FAILED;
     }
     local_bootstrap(&d->cluster, d->bootstrap, sizeof(d->bootstrap));
-    int status = flotilla_client_create(&d->client, d->bootstrap, NULL, error, sizeof(error));
-    if (status == 0) {
-        struct flotilla_topic definition =
-            FLOTILLA_TOPIC(.name = topic_name, .partitions = PARTITIONS, .replicas = NODES);
-        status = flotilla_topic_create(d->client, &definition, 20000, error, sizeof(error));
+    d->drill = drill_create(plan);
+    int status = CLI_FAILED;
+    if (flotilla_client_create(&d->client, d->bootstrap, NULL, LIBRARY_ERROR(&error)) != 0 ||
+        drill_define(d->drill, d->client, &has_topic, &error) != 0 || drill_start(d->drill, &error) != 0) {
+        cli_error(d->command, "%s", error.message);
+    } else {
+        tell(d, "1. %s orders go to the topic " TOPIC ", which has %d partitions.",
+             cli_count(count, sizeof(count), plan->count), PARTITIONS);
+        if (run_story(d)) {
+            drill_stop(d->drill);
+            status = report(d);
+        }
     }
-    if (status != 0) {
-        cli_error(d->command, "%s", error);
-        return false;
-    }
-    demo_view_event(&d->view, "%s: %d partitions, %d replicas; %s messages to %d groups", topic_name,
-                    PARTITIONS, NODES, cli_count(count, sizeof(count), d->workload.count), GROUPS);
-    return true;
-}
-
-static int report_orders(const struct demo *d, const struct result *r, bool ok)
-{
-    if (!d->json) {
-        print_table(d, r);
-    }
-    const char *error = d->workload.error;
-    for (unsigned i = 0; error[0] == 0 && i < GROUPS; i++) {
-        error = d->workload.reader[i].error;
-    }
-    if (error[0] != 0) {
-        cli_error(d->command, "%s", error);
-    }
-    return !r->clean ? CLI_DATA_LOSS : ok && r->complete && error[0] == 0 ? CLI_OK : CLI_FAILED;
-}
-
-static int run_mails(struct demo *d, struct mail_result *mails)
-{
-    demo_view_heading(&d->view, "Part 2: a queue retries a failing message");
-    demo_mails_run(d->client, &d->view, mails);
-    if (!d->json) {
-        print_mails(mails);
-    }
-    if (mails->error[0] != 0) {
-        cli_error(d->command, "%s", mails->error);
-        return CLI_FAILED;
-    }
-    return demo_mails_are_correct(mails) ? CLI_OK : CLI_DATA_LOSS;
-}
-
-static int run_demo(struct demo *d)
-{
-    demo_view_heading(&d->view, "Part 1: a topic survives a crash");
-    if (!prepare(d)) {
-        return CLI_FAILED;
-    }
-    d->workload.bootstrap = d->bootstrap;
-    d->workload.topic = topic_name;
-    d->workload.readers = groups;
-    d->workload.reader_count = GROUPS;
-    d->workload.idle_timeout_ms = 15000;
-    if (!workload_start(&d->workload)) {
-        cli_error(d->command, "cannot start threads");
-        return CLI_FAILED;
-    }
-    bool ok = run_scenario(d);
-    d->workload.stop = d->workload.stop || !ok;
-    workload_join(&d->workload);
-    show(d, true);
-    demo_view_close(&d->view);
-
-    struct result orders = verify(d);
-    struct mail_result mails;
-    int status = report_orders(d, &orders, ok);
-    bool runs_mails = status == CLI_OK;
-    if (runs_mails) {
-        status = run_mails(d, &mails);
-    }
-    if (d->json) {
-        print_json(d, &orders, runs_mails ? &mails : NULL);
-    }
-    workload_close(&d->workload);
+    drill_destroy(d->drill);
+    flotilla_client_destroy(d->client);
     return status;
 }
 
-static bool choose_source(struct demo *d, const char *path, uint64_t rate)
+static void destroy_cluster(void *data)
 {
-    struct error error;
-    d->workload.source = demo_orders;
-    if (path != NULL) {
-        if (!demo_file_load(&d->file, path, &error)) {
-            cli_error(d->command, "%s", error_describe(&error));
-            return false;
-        }
-        d->workload.source = demo_file_source(&d->file);
-        d->workload.count = d->file.lines;
-    }
-    uint64_t max_rate = 1 + d->workload.count / SECONDS_MIN;
-    d->workload.rate = rate < max_rate ? rate : max_rate;
-    return true;
-}
-
-static void destroy_cluster(struct demo *d)
-{
-    if (!d->keep && d->cluster.directory[0] != 0) {
+    struct demo *d = data;
+    if (!d->keep && d->cluster.directory[0] != 0)
         local_destroy(&d->cluster);
-    }
-}
-
-static void on_interrupt(void *data)
-{
-    demo_view_restore_terminal();
-    destroy_cluster(data);
 }
 
 /* A failed demo gets no traffic, so that its cluster can be examined. Returns the exit status. */
@@ -422,69 +337,121 @@ static int leave_running(struct demo *d, int status)
     FILE *out = d->json ? stderr : stdout;
     char url[64];
     pid_t traffic = 0;
-    if (status == CLI_OK && !local_start_traffic(&d->cluster, &traffic)) {
-        cli_error(d->command, "%s", d->cluster.error);
-        status = CLI_FAILED;
-    }
-    if (!local_console_url(&d->cluster, url, sizeof(url))) {
+    if (!local_console_url(&d->cluster, url, sizeof(url)))
         return status;
+    if (!local_start_console(&d->cluster) || (status == CLI_OK && !local_start_traffic(&d->cluster, &traffic))) {
+        cluster_failed(d);
+        status = status == CLI_OK ? CLI_FAILED : status;
     }
+    local_console_url(&d->cluster, url, sizeof(url));
     fprintf(out, "\nThe cluster is still running.\n  Console:  %s\n", url);
-    if (status == CLI_OK) {
+    if (traffic != 0)
         fprintf(out, "  Traffic:  a small shop (process %d), until the cluster stops\n", (int)traffic);
-    }
     fprintf(out, "  Use it:   eval \"$(%s local env --dir %s)\"\n", program_invocation_name,
             d->cluster.directory);
-    fprintf(out, "  Stop it:  %s local destroy --dir %s\n", program_invocation_name, d->cluster.directory);
+    if (d->keep)
+        fprintf(out, "  Stop it:  %s local destroy --dir %s\n", program_invocation_name, d->cluster.directory);
     return status;
 }
 
-static int run_guarded(struct demo *d)
+/* Returns false at the end of the input, or for an answer that starts with n. */
+static bool ask(const char *prompt)
 {
-    if (!guard_start(&d->guard, on_interrupt, d)) {
+    char answer[256];
+    fputs(prompt, stdout);
+    fflush(stdout);
+    if (fgets(answer, sizeof(answer), stdin) != NULL)
+        return answer[0] != 'n' && answer[0] != 'N';
+    putchar('\n');
+    return false;
+}
+
+/* Names the next command, and in a terminal offers the console. Returns the exit status. */
+static int offer_more(struct demo *d)
+{
+    printf("Next: %s local start, then break it during %s drill\n", program_invocation_short_name,
+           program_invocation_short_name);
+    if (!cli_is_terminal(stdout) || tcgetpgrp(STDIN_FILENO) != getpgrp() ||
+        !ask("Keep this cluster running, and watch it in the console? [Y/n] "))
+        return CLI_OK;
+    int status = leave_running(d, CLI_OK);
+    if (status == CLI_OK)
+        ask("  Stop it:  press Enter ");
+    return status;
+}
+
+static int run_guarded(struct demo *d, struct drill_plan *plan)
+{
+    if (!guard_start(&d->guard, destroy_cluster, d)) {
         cli_error(d->command, "cannot start threads");
         return CLI_FAILED;
     }
-    demo_view_init(&d->view, d->json);
-    int status = run_demo(d);
-    flotilla_client_destroy(d->client);
-    guard_stop(&d->guard);
-    if (!local_check_none_lost(&d->cluster)) {
-        cli_error(d->command, "%s", d->cluster.error);
-        if (!d->keep) {
-            local_stop(&d->cluster, true, 10000); /* The logs are kept. */
-            return CLI_FAILED;
-        }
+    int status = run_demo(d, plan);
+    const bool has_crashed = !local_check_none_lost(&d->cluster);
+    if (has_crashed) {
+        cluster_failed(d);
         status = CLI_FAILED;
+    } else if (status == CLI_OK && !d->keep && !d->json) {
+        status = offer_more(d);
     }
-    if (d->keep) {
-        status = leave_running(d, status);
-    }
-    destroy_cluster(d);
+    guard_stop(&d->guard);
+    if (d->keep)
+        return leave_running(d, status);
+    if (has_crashed)
+        local_stop(&d->cluster, true, TIMEOUT_MS); /* The logs are kept. */
+    else
+        destroy_cluster(d);
     return status;
+}
+
+static int run_plan(struct demo *d, struct workload_source source, uint64_t count, uint64_t rate)
+{
+    const uint64_t max_rate = 1 + count / SECONDS_MIN;
+    struct drill_plan plan = {.bootstrap = d->bootstrap,
+                              .topic = TOPIC,
+                              .group = GROUP,
+                              .queue = QUEUE,
+                              .acks = "all",
+                              .partitions = PARTITIONS,
+                              .count = count,
+                              .rate = rate < max_rate ? rate : max_rate,
+                              .source = source,
+                              .pause_min_ms = PAUSE_MIN_MS,
+                              .timeout_ms = TIMEOUT_MS,
+                              .traced_id = d->order,
+                              .traced_failure = "mail server is busy",
+                              .traced = count * 2 / 5};
+    snprintf(d->order, sizeof(d->order), "order-%" PRIu64, plan.traced);
+    return run_guarded(d, &plan);
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct demo *d = memory_zalloc(sizeof(*d));
+    struct workload_file file = {0};
+    struct error error;
     const char *path = NULL;
-    int64_t messages = 200000, rate = 12500;
+    int64_t orders = 200000, rate = 12500;
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &path, "FILE", "send this file line by line instead of orders", 0, 0},
-        {"count", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
+        {"count", 'n', CLI_NUMBER, &orders, "N", "number of orders", 100, 100000000},
         {"rate", 0, CLI_NUMBER, &rate, "N", "maximum messages per second", 1, 10000000},
         {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running, with traffic to watch", 0, 0},
         {"json", 0, CLI_FLAG, &d->json, NULL, "print only the result, as one line of JSON", 0, 0},
     };
     char **rest = NULL;
     int count = 0;
+    d->command = self;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
-    if (status == CLI_OK) {
-        d->command = self;
-        d->workload.count = (uint64_t)messages;
-        status = choose_source(d, path, (uint64_t)rate) ? run_guarded(d) : CLI_FAILED;
-        demo_file_close(&d->file);
+    if (status == CLI_OK && path == NULL) {
+        status = run_plan(d, workload_orders, (uint64_t)orders, (uint64_t)rate);
+    } else if (status == CLI_OK && workload_file_load(&file, path, &error)) {
+        status = run_plan(d, workload_file_source(&file), file.lines, (uint64_t)rate);
+    } else if (status == CLI_OK) {
+        cli_error(self, "%s", error_describe(&error));
+        status = CLI_FAILED;
     }
+    workload_file_close(&file);
     free(d);
     return status;
 }
@@ -493,10 +460,11 @@ const struct cli_command demo_commands[] = {
     {
         .name = "demo",
         .arguments = "",
-        .summary = "Kill a node during 200,000 orders, then retry and redrive a failing mail",
-        .examples = "  flotilla demo\n  flotilla demo --keep\n  flotilla demo --file /var/log/syslog --rate "
-                    "5000\n  flotilla demo --json "
-                    "| tail -n 1",
+        .summary = "Follow one of 200,000 orders through a retry and the crash of a node",
+        .examples = "  flotilla demo\n"
+                    "  flotilla demo --keep\n"
+                    "  flotilla demo --file /var/log/syslog --rate 5000\n"
+                    "  flotilla demo --json",
         .run = run,
     },
     {0},

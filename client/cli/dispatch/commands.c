@@ -5,7 +5,7 @@
 extern const struct cli_command acl_commands[], acl_explain_commands[], api_commands[], apply_commands[],
     backup_commands[], balance_commands[], bench_commands[], cert_commands[], cert_node_commands[],
     cluster_commands[], cluster_config_commands[], completion_commands[], consume_commands[],
-    context_commands[], dead_commands[], demo_commands[], dev_commands[], doctor_commands[],
+    context_commands[], dead_commands[], demo_commands[], dev_commands[], doctor_commands[], drill_commands[],
     exchange_commands[], group_commands[], history_commands[], init_commands[], local_commands[],
     log_commands[], loss_commands[], migrate_commands[], monitor_commands[], partition_commands[],
     pipe_commands[], policy_commands[], produce_commands[], queue_commands[], queue_describe_commands[],
@@ -32,7 +32,7 @@ static const struct cli_command *const files[] = {
     context_commands,       init_commands,        cert_node_commands,
     cert_commands,          local_commands,       bench_commands,
     log_commands,           doctor_commands,      completion_commands,
-    migrate_commands,       route_commands};
+    migrate_commands,       route_commands, drill_commands};
 
 const struct cli_group cli_groups[] = {
     {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},
@@ -47,7 +47,7 @@ const struct cli_group cli_groups[] = {
     {"cluster, connection", "Check health, change nodes, close connections", NULL},
     {"backup, restore, standby", "Watch the backup, restore it, or switch sites", NULL},
     {"export, apply, api", "Keep definitions in a file, or call the API", NULL},
-    {"doctor, log, bench", "Check a host or a node's files, and measure", NULL},
+    {"doctor, log, drill, bench", "Check a host, its files or a failover; measure", NULL},
     {"init, cert", "Write the keys and settings of a cluster", "Secure"},
     {"user, role, acl, quota", "Manage users, their rights and their limits", NULL},
     {"context, completion", "Store connections, and set up the shell", "Tool"},

@@ -38,6 +38,7 @@ struct produce {
     bool from_json;
     bool create;
     bool print_offsets;
+    bool has_acks; /* False with acks=0, where a delivery only means that the record was sent. */
     bool json;
     uint64_t lines;
     struct error send_error;
@@ -108,6 +109,16 @@ static bool parse_headers(struct produce *p, const struct cli_list *list)
     return true;
 }
 
+static const char *accepted_word(const struct produce *p)
+{
+    return p->has_acks ? "sent" : "read";
+}
+
+static const char *delivered_word(const struct produce *p)
+{
+    return p->has_acks ? "acknowledged" : "sent";
+}
+
 static void show_progress(struct produce *p, bool last)
 {
     uint64_t now = cli_now_ns();
@@ -116,8 +127,8 @@ static void show_progress(struct produce *p, bool last)
     }
     char sent[32], delivered[32], rate[32];
     p->progress_ns = now;
-    fprintf(stderr, "\r%s sent, %s acknowledged, %s/s\033[K%s", cli_count(sent, sizeof(sent), p->sent),
-            cli_count(delivered, sizeof(delivered), p->delivered),
+    fprintf(stderr, "\r%s %s, %s %s, %s/s\033[K%s", cli_count(sent, sizeof(sent), p->sent), accepted_word(p),
+            cli_count(delivered, sizeof(delivered), p->delivered), delivered_word(p),
             cli_count(rate, sizeof(rate),
                       (uint64_t)((double)p->delivered * 1e9 / (double)(now - p->started_ns + 1))),
             last ? "\n" : "");
@@ -278,8 +289,8 @@ static int wait_for_all(struct produce *p, struct flotilla_producer *producer)
 
 static void print_json(const struct produce *p)
 {
-    json_t *root = json_pack("{s:s, s:I, s:I, s:I}", "topic", p->topic, "sent", (json_int_t)p->sent,
-                             "acknowledged", (json_int_t)p->delivered, "failed", (json_int_t)p->failed);
+    json_t *root = json_pack("{s:s, s:I, s:o*, s:I}", "topic", p->topic, "sent", (json_int_t)p->sent,
+                             "acknowledged", p->has_acks ? json_integer((json_int_t)p->delivered) : NULL, "failed", (json_int_t)p->failed);
     json_dumpf(root, stdout, JSON_COMPACT);
     putchar('\n');
     json_decref(root);
@@ -298,16 +309,16 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
         return cli_failed(p->command, target, status, p->send_error.message);
     }
     if (interrupt_count() > 0) {
-        cli_error(p->command, "interrupted: %" PRIu64 " records sent, %" PRIu64 " acknowledged", p->sent,
-                  p->delivered);
+        cli_error(p->command, "interrupted: %" PRIu64 " records %s, %" PRIu64 " %s", p->sent, accepted_word(p),
+                  p->delivered, delivered_word(p));
         return CLI_INTERRUPTED;
     }
     if (p->failed > 0 || flushed != 0) {
         struct error *error = &p->first_failure;
         if (error->code == 0)
             (void)error_set(error, flushed, "%s", flotilla_error_text(flushed));
-        error_wrap(error, "%" PRIu64 " of %" PRIu64 " records were not acknowledged", p->sent - p->delivered,
-                   p->sent);
+        error_wrap(error, "%" PRIu64 " of %" PRIu64 " records were not %s", p->sent - p->delivered,
+                   p->sent, delivered_word(p));
         cli_error_with_advice(p->command, target, error->code, error->message);
         return CLI_FAILED;
     }
@@ -366,7 +377,7 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
     if (p->value_count == 0 && cli_is_terminal(in)) {
         cli_hint("enter one record per line; press Ctrl-D to finish");
     }
-    interrupt_catch("acknowledgements of the records already sent, at most until --delivery-timeout",
+    interrupt_catch(p->has_acks ? "acknowledgements of the records already sent, at most until --delivery-timeout" : "the buffered records to be sent, at most until --delivery-timeout",
                     INTERRUPT_BREAKS_IO);
     p->started_ns = p->progress_ns = cli_now_ns();
     status = report(p, target, producer,
@@ -481,6 +492,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     p.values = rest + 1;
     p.value_count = (size_t)count - 1;
     p.json = target.json;
+    p.has_acks = strcmp(acks, "0") != 0;
     const char *conflict = find_conflict(&p, file, acks, headers.count);
     if (conflict != NULL) {
         cli_error(self, "%s", conflict);

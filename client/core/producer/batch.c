@@ -20,10 +20,10 @@ static void batch_end(struct core_producer_partition *p, struct core_batch *batc
     }
     TAILQ_REMOVE(&p->in_flight, batch, link);
     p->count--;
-    if (status == 0)
-        p->producer->core->totals.records_acknowledged += (uint64_t)batch->builder.count;
-    else
+    if (status != 0)
         p->producer->core->totals.records_failed += (uint64_t)batch->builder.count;
+    else if (p->producer->acks != 0)
+        p->producer->core->totals.records_acknowledged += (uint64_t)batch->builder.count;
     batch->status = status;
     snprintf(batch->message, sizeof(batch->message), "%s", message);
     core_producer_complete(p->producer, batch);

@@ -2,7 +2,7 @@
 #include "tests/cluster/support/harness.h"
 
 #include "client/cli/base/connect_profile.h"
-#include "client/cli/demo/source.h"
+#include "client/cli/workload/source.h"
 #include "tests/cluster/support/scrape.h"
 #include "tests/cluster/support/users.h"
 #include <inttypes.h>
@@ -159,7 +159,7 @@ struct scenario *scenario_start_with(const struct scenario_options *o)
                                     .topic = o->topic,
                                     .count = o->count,
                                     .rate = o->rate,
-                                    .source = demo_orders,
+                                    .source = workload_orders,
                                     .readers = readers,
                                     .reader_count = READERS,
                                     .idle_timeout_ms = 20000};

@@ -8,7 +8,7 @@
 #define CLUSTER_SUPPORT_HARNESS_H
 
 #include "client/cli/local/local.h"
-#include "client/cli/workload/workload.h"
+#include "tests/cluster/support/workload.h"
 #include "flotilla.h"
 
 struct scenario {

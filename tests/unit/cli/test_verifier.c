@@ -1,5 +1,5 @@
 /* The fault tests rely on the verifier, so these tests check that it detects each kind of violation. */
-#include "client/cli/workload/verifier.h"
+#include "tests/cluster/support/verifier.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

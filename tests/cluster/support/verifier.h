@@ -1,4 +1,4 @@
-/* The verifier detects lost, duplicated, reordered and altered records. The demo and the fault tests use it.
+/* The verifier detects lost, duplicated, reordered and altered records. The fault tests use it.
  *
  * A struct verifier records which messages were acknowledged, and at which offsets. A struct verifier_reader
  * records the messages that one consumer received. verifier_check compares the two. The verifier uses only
@@ -7,8 +7,8 @@
  * Each record carries its message number in the header "n" (8 bytes, big-endian). The value of every number
  * is known in advance, so any changed byte is detected. One producer sends the numbers in increasing order,
  * so they must be read in increasing order within a partition. */
-#ifndef CLI_WORKLOAD_VERIFIER_H
-#define CLI_WORKLOAD_VERIFIER_H
+#ifndef TESTS_CLUSTER_SUPPORT_VERIFIER_H
+#define TESTS_CLUSTER_SUPPORT_VERIFIER_H
 
 #include "flotilla.h"
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* The producer and reader threads of the test workload. */
-#include "client/cli/workload/workload.h"
+#include "tests/cluster/support/workload.h"
 
 #include "client/cli/base/cli.h"
 #include "client/cli/base/connect_profile.h"

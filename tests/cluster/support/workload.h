@@ -1,24 +1,18 @@
-/* The test workload of the demo and the fault tests: one producer and several readers of numbered messages,
+/* The workload of the fault tests: one producer and several readers of numbered messages,
  * each on its own thread with its own client.
  *
  * The caller fills in the first fields of a struct workload, then calls workload_start, workload_join and
  * workload_close. Every reader reads the entire topic. After workload_join, the caller checks each reader's
  * records against the acknowledgements with verifier.h. */
-#ifndef CLI_WORKLOAD_WORKLOAD_H
-#define CLI_WORKLOAD_WORKLOAD_H
+#ifndef TESTS_CLUSTER_SUPPORT_WORKLOAD_H
+#define TESTS_CLUSTER_SUPPORT_WORKLOAD_H
 
-#include "client/cli/workload/verifier.h"
+#include "tests/cluster/support/verifier.h"
+#include "client/cli/workload/source.h"
 #include "client/context/profile.h"
 #include <pthread.h>
 
 enum { WORKLOAD_READERS_MAX = 8, WORKLOAD_ERROR_SIZE = 512 };
-
-/* Maps a message number to its key and value. The function must be deterministic and thread-safe. */
-struct workload_source {
-    void (*message)(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
-                    size_t *value_size, char *scratch, size_t scratch_size);
-    void *data;
-};
 
 struct workload_reader {
     struct workload *workload;

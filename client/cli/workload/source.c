@@ -1,5 +1,5 @@
-/* Generates the demo's order events, and loads a file as a list of messages. */
-#include "client/cli/demo/source.h"
+/* Generates order events, and loads a file as a list of messages. */
+#include "client/cli/workload/source.h"
 #include "proto/util/memory.h"
 
 #include <errno.h>
@@ -23,20 +23,20 @@ static void order(void *data, uint64_t number, const void **key, size_t *key_siz
     *key_size = (size_t)snprintf(scratch, KEY_SIZE, "customer-%" PRIu64, customer);
     *value = scratch + KEY_SIZE;
     *value_size = (size_t)snprintf(scratch + KEY_SIZE, scratch_size - KEY_SIZE,
-                                   "{\"event\":\"order.created\",\"order\":%" PRIu64 ",\"customer\":%" PRIu64
+                                   "{\"order\":%" PRIu64 ",\"event\":\"order.created\"" ",\"customer\":%" PRIu64
                                    ",\"item\":\"%s\",\"quantity\":%" PRIu64 ",\"total_cents\":%" PRIu64 "}",
                                    number, customer, items[mixed >> 20 & 7], 1 + (mixed >> 12 & 3),
                                    199 + (mixed >> 30) % 20000);
 }
 
-const struct workload_source demo_orders = {order, NULL};
+const struct workload_source workload_orders = {order, NULL};
 
 /* Returns line `number` of the file. The key is the line number, which spreads the lines over the
  * partitions. */
 static void line(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
                  size_t *value_size, char *scratch, size_t scratch_size)
 {
-    const struct demo_file *file = data;
+    const struct workload_file *file = data;
     *key = scratch;
     *key_size = (size_t)snprintf(scratch, scratch_size, "%" PRIu64, number);
     *value = file->starts[number];
@@ -46,12 +46,12 @@ static void line(void *data, uint64_t number, const void **key, size_t *key_size
     }
 }
 
-struct workload_source demo_file_source(struct demo_file *file)
+struct workload_source workload_file_source(struct workload_file *file)
 {
     return (struct workload_source){line, file};
 }
 
-static bool read_file(struct demo_file *file, const char *path)
+static bool read_file(struct workload_file *file, const char *path)
 {
     FILE *in = fopen(path, "re");
     struct stat status;
@@ -78,7 +78,7 @@ static bool read_file(struct demo_file *file, const char *path)
     return ok;
 }
 
-static bool split_lines(struct demo_file *file, const char *path, struct error *error)
+static bool split_lines(struct workload_file *file, const char *path, struct error *error)
 {
     size_t capacity = 0;
     const char *end = file->text + file->size;
@@ -102,7 +102,7 @@ static bool split_lines(struct demo_file *file, const char *path, struct error *
     return true;
 }
 
-bool demo_file_load(struct demo_file *file, const char *path, struct error *error)
+bool workload_file_load(struct workload_file *file, const char *path, struct error *error)
 {
     memset(file, 0, sizeof(*file));
     if (!read_file(file, path)) {
@@ -116,7 +116,7 @@ bool demo_file_load(struct demo_file *file, const char *path, struct error *erro
     return split_lines(file, path, error);
 }
 
-void demo_file_close(struct demo_file *file)
+void workload_file_close(struct workload_file *file)
 {
     free(file->text);
     free(file->starts);

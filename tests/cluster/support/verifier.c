@@ -1,5 +1,5 @@
 /* Records acknowledgements and reads, and compares them. */
-#include "client/cli/workload/verifier.h"
+#include "tests/cluster/support/verifier.h"
 #include "proto/util/memory.h"
 
 #include <stdlib.h>

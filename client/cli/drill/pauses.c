@@ -1,0 +1,131 @@
+/* Finds pauses, and matches them with events; see pauses.h. */
+#include "client/cli/drill/pauses.h"
+
+#include "client/cli/util/operation.h"
+#include <string.h>
+
+/* Covers the error of mapping the cluster's time, and a client's back-off before it notices a change. */
+enum { SLACK_MS = 150 };
+
+/* Returns the pause at `index`, whose event the caller now owns. */
+static struct pause take(struct pauses *p, size_t index)
+{
+    struct pause taken = p->items[index];
+    memmove(p->items + index, p->items + index + 1, (--p->count - index) * sizeof(taken));
+    return taken;
+}
+
+static void add(struct pauses *p, struct pause added)
+{
+    for (size_t i = p->count; i > 0 && p->items[i - 1].end_ms > added.start_ms; i--) {
+        if (p->items[i - 1].flow != added.flow)
+            continue;
+        struct pause old = take(p, i - 1);
+        added.start_ms = old.start_ms < added.start_ms ? old.start_ms : added.start_ms;
+        added.longest_ms = old.longest_ms > added.longest_ms ? old.longest_ms : added.longest_ms;
+        if (added.event == NULL)
+            added.event = old.event;
+        else
+            json_decref(old.event);
+    }
+    if (p->count == PAUSES_MAX) {
+        size_t shortest = 0;
+        for (size_t i = 1; i < p->count; i++)
+            shortest = p->items[i].longest_ms < p->items[shortest].longest_ms ? i : shortest;
+        json_decref(take(p, shortest).event);
+        p->omitted++;
+    }
+    p->items[p->count++] = added;
+}
+
+static void end_wait(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t now_ms,
+                     bool is_unfinished)
+{
+    int64_t since_ms = p->waits[flow][partition].since_ms;
+    if (p->waits[flow][partition].is_waiting && now_ms - since_ms >= p->min_ms)
+        add(p, (struct pause){flow, since_ms, now_ms, now_ms - since_ms, .is_unfinished = is_unfinished});
+    p->waits[flow][partition].is_waiting = false;
+}
+
+void pauses_expect(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t now_ms)
+{
+    if (!p->waits[flow][partition].is_waiting)
+        p->waits[flow][partition].since_ms = now_ms;
+    p->waits[flow][partition].is_waiting = true;
+}
+
+void pauses_progress(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t now_ms)
+{
+    end_wait(p, flow, partition, now_ms, false);
+}
+
+int64_t pauses_current_ms(const struct pauses *p, enum pause_flow flow, int64_t now_ms)
+{
+    int64_t since_ms = now_ms;
+    for (unsigned i = 0; i < CHECKER_PARTITIONS_MAX; i++)
+        if (p->waits[flow][i].is_waiting && p->waits[flow][i].since_ms < since_ms)
+            since_ms = p->waits[flow][i].since_ms;
+    return now_ms - since_ms;
+}
+
+void pauses_finish(struct pauses *p, int64_t now_ms)
+{
+    for (enum pause_flow flow = 0; flow < FLOWS; flow++)
+        for (unsigned i = 0; i < CHECKER_PARTITIONS_MAX; i++)
+            end_wait(p, flow, i, now_ms, true);
+}
+
+/* Returns how well an event at the time of a pause explains it, or 0 if it is no cause of such a pause. */
+static int relevance(const json_t *event, enum pause_flow flow, const char *group)
+{
+    const char *type = cli_member_text(event, "type");
+    if (strcmp(type, "leaders_moved") == 0)
+        return 3;
+    if (strcmp(type, "node_left") == 0)
+        return 2;
+    return flow == FLOW_GROUP && strcmp(type, "group_rebalanced") == 0 &&
+           strcmp(cli_member_text(event, "group"), group) == 0;
+}
+
+/* Returns the end of the event, or its beginning if it has no duration, in the cluster's time. */
+static int64_t event_end_ms(const json_t *event)
+{
+    int64_t duration_ms = cli_member_integer(event, "duration_ms");
+    return cli_member_integer(event, "time_ms") + (duration_ms > 0 ? duration_ms : 0);
+}
+
+static bool is_better(const json_t *event, const struct pause *pause, const char *group)
+{
+    int rank = relevance(event, pause->flow, group), best = relevance(pause->event, pause->flow, group);
+    if (rank != best || rank == 0)
+        return rank > best;
+    /* A summary can grow under its id. Among others of one type, the longest explains the most. */
+    return json_equal(cli_member(event, "id"), cli_member(pause->event, "id")) ||
+           cli_member_integer(event, "duration_ms") > cli_member_integer(pause->event, "duration_ms");
+}
+
+void pauses_explain(struct pauses *p, const json_t *events, const char *group, int64_t now_ms)
+{
+    const int64_t origin_ms = cli_member_integer(events, "now_ms") - now_ms;
+    json_t *event;
+    size_t i;
+    json_array_foreach(cli_member(events, "items"), i, event)
+    {
+        int64_t start_ms = cli_member_integer(event, "time_ms") - origin_ms - SLACK_MS;
+        int64_t end_ms = event_end_ms(event) - origin_ms + SLACK_MS;
+        for (struct pause *pause = p->items; pause < p->items + p->count; pause++) {
+            if (start_ms <= pause->end_ms && end_ms >= pause->start_ms && is_better(event, pause, group)) {
+                json_decref(pause->event);
+                pause->event = json_deep_copy(event);
+            }
+        }
+    }
+    for (i = 0; i < p->count; i++)
+        p->items[i].is_looked_up = true;
+}
+
+void pauses_close(struct pauses *p)
+{
+    while (p->count > 0)
+        json_decref(p->items[--p->count].event);
+}
