@@ -233,6 +233,9 @@ endforeach()
 target_link_options(unit_app_file_formats PRIVATE -Wl,--wrap=file_format_of)
 unit_tests(client flotilla_client)
 unit_tests(cli cli)
+add_library(fault_workload STATIC cluster/support/workload.c cluster/support/verifier.c)
+target_link_libraries(fault_workload PUBLIC cli)
+target_link_libraries(unit_cli_verifier PRIVATE fault_workload)
 if(OMITTED_PROTOCOLS)
   return()
 endif()
@@ -354,7 +357,7 @@ endif()
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
 add_library(consumer_workload STATIC cluster/support/consumer_workload.c cluster/support/consumer_workload_member.c)
 target_link_libraries(consumer_workload PUBLIC cli)
-target_link_libraries(cluster_harness PUBLIC consumer_workload cli PkgConfig::CURL ${CMOCKA_LIBRARY})
+target_link_libraries(cluster_harness PUBLIC consumer_workload fault_workload cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
 set(PRELOADED clock_fault crash_fault disk_fault link_fault memory_fault sync_meter)
 foreach(name ${PRELOADED})
@@ -367,7 +370,7 @@ add_dependencies(disk_fault clock_fault)
 
 set(LONG_CLUSTER_TESTS
     address_change alerts amplification apply audit_log backup_commands balance bench blocked_consumer bucket bundle catchup cli console console_login dashboard demo_keep dev disk disk_errors disk_snapshot disk_state
-    drill_copy encoded_messages erasure forgery freeze groups holes host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
+    drill drill_copy drill_hosts encoded_messages erasure forgery freeze groups holes host_commands http_decoding http_faults http_fuzz http_streams init inspection instructions join
     kill leave many_partitions memory monitor namespaces one_answer operator_mistakes overload peer_attack peer_rotation pipe_faults protocol_defaults
     queue_limits reassign receivers remote_commands remote_storage replaced restore restored_clients revocation runbooks schema_cli secrets secure_running shared_ports shares site_loss sqs_listener steady_bench testssl token_roles trace users_and_acls wal
     text_search wal_cost webhook_faults)
@@ -434,7 +437,7 @@ pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)
 if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c torture/queues/queue_verifier.c
                                       torture/bank/verifier.c)
-  target_link_libraries(torture_checkers PUBLIC cli)
+  target_link_libraries(torture_checkers PUBLIC fault_workload)
   unit_tests(torture torture_checkers)
   foreach(driver librdkafka bank)
     add_executable(torture_${driver} torture/drivers/${driver}.c torture/drivers/common.c)

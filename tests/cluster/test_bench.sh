@@ -18,11 +18,14 @@ temporary_topic() { flotilla topic list --no-counts | grep -o 'bench-[0-9a-f]*';
 flotilla local start --nodes 1 --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create orders >/dev/null
-seq 3 | flotilla produce orders
+seq 3 | flotilla produce orders --acks 0 --json >out
+[ "$(cat out)" = '{"topic":"orders","sent":3,"failed":0}' ] || fail "acks=0 reports an acknowledgement: $(cat out)"
 
 expect 2 'all 1 0' produce --acks 3
 expect 2 'either --rate or' produce --rate 5 --one-in-flight
 expect 2 'reads existing records' consume --topic orders --keys
+expect 2 'needs acknowledgements' produce --acks 0 --one-in-flight
+expect 0 '"ack_latency_ms":null' produce --acks 0 --rate 100 --duration 200ms --partitions 1 --json
 expect 1 'missing' consume --topic missing
 expect 0 '^acknowledgement latency: p50' produce --one-in-flight --duration 200ms
 expect 0 '^consumed .* records/s' consume --duration 100ms --partitions 1

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Tests `flotilla demo`. The first run sends this system's package file lists through a cluster in which a node
-# is killed. The demo compares the records line by line and reports the result in its exit status. Its second
-# part uses a queue.
+# is killed. The demo compares the records line by line and reports the result in its exit status.
 set -euo pipefail
 export PATH=$1:$PATH
 input=$(mktemp)
@@ -12,31 +11,28 @@ fail() { echo "FAILED: $*" >&2; exit 1; }
 cat /var/lib/dpkg/info/*.list 2>/dev/null | head -n 120000 >"$input" || true
 [ -s "$input" ] || head -n 120000 <(find / -xdev 2>/dev/null) >"$input"
 lines=$(wc -l <"$input")
-out=$(flotilla demo --file "$input" --rate 15000 --json | tail -n 1)
-echo "$out"
-grep -q "\"acked\":$lines," <<<"$out"
-for key in lost duplicated out_of_order altered; do grep -q "\"$key\":0[,}]" <<<"$out"; done
-grep -q "\"email\":$lines" <<<"$out"
-grep -qE '"failover_ms":[0-9.]+,' <<<"$out"
-grep -q '"queue":{"confirmed":1000,"delivered":1000,"delivered_twice":0,"failed_attempts":4,"dead_letters":1,' <<<"$out"
-grep -q '"dead_reason":"delivery_limit","dead_error":"421 mail server is down","redriven":1,"left":0,"correct":true}' <<<"$out"
+out=$(flotilla demo --file "$input" --rate 15000 --json)
+jq -e --argjson lines "$lines" '.verdict == "passed" and .killed_node > 0 and
+    ([.acknowledged, .group.received, .queue.received] | unique) == [$lines] and
+    .lost + .duplicated + .reordered + .altered + .unverified == 0 and
+    (.trace.messages[0].queues[0] | .state == "acknowledged" and .deliveries >= 2)' <<<"$out" || fail "$out"
 
-# Without a terminal, the output must contain no escape sequences.
+# Without a terminal, the demo asks nothing, and its output has no escape sequences.
 out=$(flotilla demo --count 20000 --rate 8000)
-! grep -q $'\033' <<<"$out" || fail "escape sequences without a terminal"
-for line in 'kill -9 of node' 'ms after the kill' 'restarted' 'Nothing acknowledged was lost' \
-    'attempt 3 fails; retry in 1200 ms' 'reason delivery_limit, error "421' 'redriven' 'Every mail was delivered once'; do
+! grep -qE $'\033|Y/n' <<<"$out" || fail "escape sequences or a prompt without a terminal"
+for line in 'scales to 3 members' 'kill -9' 'takes over' 'restarts' 'flotilla trace order-8000' 'failed: mail server is busy' \
+    'group inventory: passed' '20,000 acknowledged, 0 lost' 'Nothing acknowledged was lost' '^Next: flotilla'; do
     grep -q "$line" <<<"$out" || fail "no \"$line\" in $out"
 done
+# The prompt needs one more line.
+[ "$(wc -l <<<"$out")" -le 23 ] && [ "$(wc -L <<<"$out")" -le 80 ] || fail "larger than one screen: $out"
 
-# On an 80-column terminal, every line must fit and the cursor must be restored.
+# On a terminal, it redraws its progress, and keeps the cluster until the second Enter.
 if command -v script >/dev/null; then
-    LC_ALL=C TERM=xterm script -qec 'stty cols 80 rows 24; flotilla demo --count 20000 --rate 8000' /dev/null | tr -d '\r' >"$input"
-    grep -q 'Nothing acknowledged was lost' "$input" && grep -q 'Every mail was delivered once' "$input" ||
-        fail "on a terminal: $(cat "$input")"
-    wide=$(sed 's/\x1b\[[0-9;?]*[a-zA-Z]//g' "$input" | LC_ALL=C awk 'length > 80')
-    [ -z "$wide" ] || fail "wider than the terminal: $wide"
-    [ "$(grep -o $'\033\\[?25[hl]' "$input" | tail -n 1)" = $'\033[?25h' ] || fail "the cursor is left hidden"
+    printf 'y\n\n' | LC_ALL=C TERM=xterm script -qec 'stty cols 80 rows 24; flotilla demo --count 20000 --rate 8000' /dev/null >"$input"
+    for text in $'\033\\[[0-9]*A' 'is dead' 'Nothing acknowledged was lost' 'Y/n' 'Console:  http'; do
+        grep -q "$text" "$input" || fail "no \"$text\" on a terminal: $(cat "$input")"
+    done
 fi
 
 # Test Ctrl-C. Job control is enabled because background jobs otherwise ignore SIGINT.

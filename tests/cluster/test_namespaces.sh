@@ -1,85 +1,11 @@
 #!/usr/bin/env bash
-# Tests network partitions with three nodes and two clients, each in a separate network namespace on one bridge.
-# The network, mount and PID namespaces disappear when the script exits. Skipped (77) where namespaces are not
-# permitted.
-#
-# To drop packets silently in one direction, the sender gets a neighbor entry with a nonexistent MAC address.
+# Tests network partitions with three nodes and two clients, each in a separate network namespace.
 set -euo pipefail
+. "$(dirname "$0")/support/three_hosts.sh"
 
-if [ "${INSIDE:-}" != yes ]; then
-    for tool in unshare ip nsenter; do command -v $tool >/dev/null || { echo "no $tool"; exit 77; }; done
-    flags=(--net --mount --pid --fork --kill-child --mount-proc)
-    [ "$(id -u)" -eq 0 ] || flags+=(--map-root-user)
-    unshare "${flags[@]}" true 2>/dev/null || { echo "namespaces are not permitted here"; exit 77; }
-    directory=$(mktemp -d)
-    rc=0
-    INSIDE=yes unshare "${flags[@]}" "$0" "$(realpath "$1")" "$directory" || rc=$?
-    if [ $rc -eq 0 ] || [ $rc -eq 77 ]; then rm -rf "$directory"; else echo "the nodes' files are in $directory" >&2; fi
-    exit $rc
-fi
-
-export PATH=$1:$PATH
-directory=$2
-cd "$directory"
-mount -t tmpfs none /run || exit 77
-ip link set lo up
-ip link add bridge type bridge 2>/dev/null || { echo "no bridges here"; exit 77; }
-ip link set bridge up
-
-fail() {
-    echo "FAILED: $*" >&2
-    tail -n 3 node-*.log produce.err >&2 || true
-    exit 1
-}
-
-address() { echo "10.77.0.$1"; } # nodes 1 to 3; clients 8 and 9
-within() { # HOST COMMAND...
-    local host=$1
-    shift
-    ip netns exec "h$host" "$@"
-}
-
-plug() {
-    ip netns add "h$1"
-    ip link add "v$1" type veth peer name eth0 netns "h$1" || exit 77
-    ip link set "v$1" master bridge up
-    within "$1" ip link set lo up
-    within "$1" ip link set eth0 up
-    within "$1" ip address add "$(address "$1")/24" dev eth0
-}
-for host in 1 2 3 8 9; do plug $host; done
-
-drop_packets() { within "$1" ip neigh replace "$(address "$2")" lladdr 02:00:00:00:00:99 dev eth0 nud permanent; } # FROM TO
-heal() { within "$1" ip neigh del "$(address "$2")" dev eth0; }
-each_peer() { # ACTION NODE: applies ACTION to both directions of the node's peer links
-    local peer
-    for peer in 1 2 3; do
-        [ $peer = "$2" ] || { $1 "$2" $peer && $1 $peer "$2"; }
-    done
-}
-
-peers=1@$(address 1):9292,2@$(address 2):9292,3@$(address 3):9292
-for node in 1 2 3; do
-    within $node flotillad --node-id=$node --peers=$peers --insecure=true --data-dir="$directory/node-$node" >node-$node.log 2>&1 &
-done
-
-# The node that the test's client connects to. It is never the isolated node.
-contact=1
-client() { FLOTILLA_BOOTSTRAP=$(address "$contact"):9192 within 9 flotilla "$@"; }
 column() { client topic describe orders --timeout 5s 2>/dev/null | awk -v column="$1" '$1 == "0" { print $column }'; }
 leader() { column 2; }
 high_watermark() { column 7; }
-
-# wait_for SECONDS DESCRIPTION COMMAND...
-wait_for() {
-    local until=$((SECONDS + $1)) what=$2
-    shift 2
-    until "$@"; do
-        [ $SECONDS -lt $until ] || fail "timed out waiting for: $what"
-        sleep 0.05
-    done
-}
-all_up() { grep -q '"leaderless":0' <(client cluster status --timeout 5s --json 2>/dev/null) && [ "$(client cluster status | grep -cE '^ *[0-9]+ +up ')" -eq 3 ]; }
 in_sync() { [ "$(client topic describe orders 2>/dev/null | awk '$1 ~ /^[0-9]+$/ { print split($5, ids, ",") }' | sort -u)" = 3 ]; }
 leads() { local now; now=$(leader) && [[ $now =~ ^[1-3]$ ]]; }
 other_leads() { leads && [ "$(leader)" != "$1" ]; }
@@ -92,7 +18,6 @@ grows() { # SECONDS DESCRIPTION: waits until partition 0 commits 200 more record
 }
 report() { printf '%3d s  %s\n' $SECONDS "$*"; }
 
-wait_for 30 'three nodes' all_up
 client topic create orders --partitions 3 --replicas 3 >/dev/null
 
 # Produce numbered lines until the file `stop` appears, and keep a copy in `sent`.

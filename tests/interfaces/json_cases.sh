@@ -213,6 +213,7 @@ administration() {
     exits='[01]' prints - doctor --json -- --data-dir unused
     prints - bench produce --partitions 1 --duration 1s --rate 100
     prints - bench consume --topic copy
+    prints .pauses=any drill --partitions 1 --duration 500ms --rate 100
     prints - bench e2e --partitions 1 --duration 1s --rate 100
 }
 
@@ -322,4 +323,4 @@ nodes
 stop_all
 migration
 stop_all
-prints .failover_ms=any,.failover_last_ms=any demo --count 1000
+prints .pauses=any,.failover_ms=any,.trace=getTrace demo --count 4000

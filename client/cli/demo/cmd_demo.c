@@ -130,8 +130,8 @@ static bool kill_leader(struct demo *d)
     d->killed_ms = drill_now_ms(d->drill);
     if (!local_signal(&d->cluster, d->victim, SIGKILL))
         return cluster_failed(d);
-    tell(d, "3. Its worker fails %s, and then node %u, which leads it, gets %skill -9%s.", d->order, d->victim,
-         cli_colour(stdout, CLI_RED), cli_colour(stdout, CLI_PLAIN));
+    tell(d, "3. Its worker fails %s, and then node %u, which leads it, gets %skill -9%s.", d->order,
+         d->victim, cli_colour(stdout, CLI_RED), cli_colour(stdout, CLI_PLAIN));
     return true;
 }
 
@@ -251,7 +251,8 @@ static void print_result(const struct demo *d, json_t *trace)
                " reordered, %s delivered again\n",
                cli_count(counts[0], sizeof(counts[0]), d->drill->checker.acknowledged), r.lost, r.duplicated,
                r.reordered,
-               cli_count(counts[1], sizeof(counts[1]), r.redelivered[READER_GROUP] + r.redelivered[READER_QUEUE]));
+               cli_count(counts[1], sizeof(counts[1]),
+                         r.redelivered[READER_GROUP] + r.redelivered[READER_QUEUE]));
     else
         drill_print_counts(d->drill);
     drill_print_verdict(d->drill);
@@ -299,8 +300,8 @@ static int run_demo(struct demo *d, struct drill_plan *plan)
     struct error error;
     char count[32];
     bool has_topic;
-    tell(d, "%sOne order survives a failing worker and a crash, on %d local nodes%s", cli_colour(stdout, CLI_BOLD),
-         NODES, cli_colour(stdout, CLI_PLAIN));
+    tell(d, "%sOne order survives a failing worker and a crash, on %d local nodes%s",
+         cli_colour(stdout, CLI_BOLD), NODES, cli_colour(stdout, CLI_PLAIN));
     if (!(d->keep ? local_scratch_kept : local_scratch)(&d->cluster, NODES)) {
         cluster_failed(d);
         return CLI_FAILED;
@@ -339,7 +340,8 @@ static int leave_running(struct demo *d, int status)
     pid_t traffic = 0;
     if (!local_console_url(&d->cluster, url, sizeof(url)))
         return status;
-    if (!local_start_console(&d->cluster) || (status == CLI_OK && !local_start_traffic(&d->cluster, &traffic))) {
+    if (!local_start_console(&d->cluster) ||
+        (status == CLI_OK && !local_start_traffic(&d->cluster, &traffic))) {
         cluster_failed(d);
         status = status == CLI_OK ? CLI_FAILED : status;
     }
@@ -350,7 +352,8 @@ static int leave_running(struct demo *d, int status)
     fprintf(out, "  Use it:   eval \"$(%s local env --dir %s)\"\n", program_invocation_name,
             d->cluster.directory);
     if (d->keep)
-        fprintf(out, "  Stop it:  %s local destroy --dir %s\n", program_invocation_name, d->cluster.directory);
+        fprintf(out, "  Stop it:  %s local destroy --dir %s\n", program_invocation_name,
+                d->cluster.directory);
     return status;
 }
 

@@ -32,7 +32,7 @@ static const struct cli_command *const files[] = {
     context_commands,       init_commands,        cert_node_commands,
     cert_commands,          local_commands,       bench_commands,
     log_commands,           doctor_commands,      completion_commands,
-    migrate_commands,       route_commands, drill_commands};
+    migrate_commands,       route_commands,       drill_commands};
 
 const struct cli_group cli_groups[] = {
     {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},

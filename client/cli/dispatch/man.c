@@ -43,7 +43,7 @@ static const char tail[] =
     ".TP\n130\nThe command was interrupted. On SIGINT or SIGTERM, \\fBproduce\\fR waits for "
     "acknowledgements, "
     "\\fBconsume\\fR commits, and\n"
-    "\\fBbench\\fR and \\fBdemo\\fR clean up. After a second they print the reason for the wait; another "
+    "\\fBbench\\fR and \\fBdemo\\fR clean up. \\fBdrill\\fR verifies, and exits with its verdict.\nAfter a second they print the reason for the wait; another "
     "signal "
     "ends them.\n"
     "All other commands end immediately.\n"

@@ -16,7 +16,8 @@ void checker_produced(struct checker *c, unsigned partition, uint64_t sequence, 
     *(is_acknowledged ? &c->acknowledged : &c->failed) += 1;
     for (unsigned reader = 0; reader < READER_AUDIT; reader++) {
         uint64_t end = ranges_end(&p->reads[reader].seen);
-        p->reads[reader].was_far_behind |= is_acknowledged && sequence >= end && sequence - end >= c->retained;
+        p->reads[reader].was_far_behind |=
+            is_acknowledged && sequence >= end && sequence - end >= c->retained;
     }
 }
 

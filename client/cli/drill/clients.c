@@ -109,9 +109,10 @@ static bool send_next(struct drill *d, struct flotilla_producer *producer)
     const bool is_full = d->checker.is_full;
     pthread_mutex_unlock(&d->lock);
 
-    int status = is_full ? error_set(&error, FLOTILLA_ERR_LIMIT_REACHED,
-                                     "the load has ended early, because too many records failed or are missing")
-                         : produce(d, producer, partition, number, &error);
+    int status = is_full
+                     ? error_set(&error, FLOTILLA_ERR_LIMIT_REACHED,
+                                 "the load has ended early, because too many records failed or are missing")
+                     : produce(d, producer, partition, number, &error);
     if (status == 0)
         return number + 1 < d->plan.count;
     pthread_mutex_lock(&d->lock);
@@ -175,8 +176,9 @@ static void run_producer(struct drill_thread *self, struct flotilla_client *clie
     set(options, "delivery.thread", "io");
     set(options, "buffer.bytes", "16m");
     set(options, "block.ms", "200");
-    if (!succeeds(d, &error,
-                  flotilla_producer_create(&producer, client, options, on_delivery, d, LIBRARY_ERROR(&error))))
+    if (!succeeds(
+            d, &error,
+            flotilla_producer_create(&producer, client, options, on_delivery, d, LIBRARY_ERROR(&error))))
         return;
     send_load(d, producer);
     flush(d, producer);
@@ -294,6 +296,7 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     struct member *m = data;
     (void)consumer;
     (void)partitions;
+    m->drill->has_group = true;
     set_partitions(m, event == FLOTILLA_ASSIGNED ? m->partitions + count
                       : count < m->partitions    ? m->partitions - count
                                                  : 0);
@@ -306,8 +309,9 @@ static bool join(struct drill_thread *self, struct flotilla_client *client,
     struct drill *d = self->drill;
     struct member m = {d, 0};
     struct flotilla_consumer *consumer = NULL;
-    struct flotilla_subscription subscription = FLOTILLA_SUBSCRIPTION(
-            .topics = &d->plan.topic, .topic_count = 1, .rebalance_cb = on_rebalance, .data = &m);
+    struct flotilla_subscription subscription =
+        FLOTILLA_SUBSCRIPTION(.topics = &d->plan.topic, .topic_count = 1, .rebalance_cb = on_rebalance,
+                              .data = &m);
     struct error error;
     int status = flotilla_consumer_create(&consumer, client, options, LIBRARY_ERROR(&error));
     if (status == 0)
@@ -430,8 +434,9 @@ static void *thread_main(void *argument)
     struct error error;
     set(options, "client.id", self->client_id);
     set(options, "prefetch.total.bytes", "16m");
-    if (succeeds(self->drill, &error,
-                 cli_connect_profile(&client, plan->bootstrap, plan->profile, options, LIBRARY_ERROR(&error))))
+    if (succeeds(
+            self->drill, &error,
+            cli_connect_profile(&client, plan->bootstrap, plan->profile, options, LIBRARY_ERROR(&error))))
         self->run(self, client, options);
     flotilla_client_destroy(client);
     flotilla_options_destroy(options);

@@ -143,11 +143,9 @@ static int run_plan(struct command *c, struct drill_plan *plan)
     if (status == 0)
         status = drill_start(c->drill, &error);
     status = status == 0 ? verify(c) : cli_failed(c->self, &c->target, status, error.message);
-    if (has_topic) {
-        if (c->drill->threads[0].is_started)
-            drill_stop(c->drill);
+    drill_stop(c->drill);
+    if (has_topic)
         clean_up(c, client);
-    }
     drill_destroy(c->drill);
     flotilla_client_destroy(client);
     return status;
@@ -179,7 +177,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"prefix", 0, CLI_TEXT, &prefix, "TEXT", "start of the names of the topic, queue and group", 0, 0},
         {"max-disk", 0, CLI_SIZE, &max_disk, "SIZE", "retention of the topic, for each replica",
          PARTITION_BYTES_MIN, INT64_C(4) << 30},
-        {"min-pause", 0, CLI_DURATION, &pause_min_ms, "TIME", "shortest wait to report as a pause", 1, 3600000},
+        {"min-pause", 0, CLI_DURATION, &pause_min_ms, "TIME", "shortest wait to report as a pause", 1,
+         3600000},
         CLI_TARGET_OPTIONS(c.target),
     };
     char **rest = NULL;

@@ -41,7 +41,8 @@ int drill_define(const struct drill *d, struct flotilla_client *client, bool *ha
     snprintf(retention, sizeof(retention), "%" PRIu64, plan->retention_bytes / plan->partitions);
     snprintf(segment, sizeof(segment), "%" PRIu64, plan->retention_bytes / plan->partitions / SEGMENTS);
     /* The checker knows what a limit on the size keeps, but not what one on the age would. */
-    const char *const limits[] = {"retention.bytes", retention, "segment.bytes", segment, "retention.ms", "-1"};
+    const char *const limits[] = {"retention.bytes", retention,      "segment.bytes",
+                                  segment,           "retention.ms", "-1"};
     struct flotilla_topic topic =
         FLOTILLA_TOPIC(.name = plan->topic, .partitions = plan->partitions, .settings = limits,
                        .setting_count = plan->retention_bytes > 0 ? CLI_COUNT(limits) / 2 : 0);
@@ -64,8 +65,10 @@ int drill_undefine(const struct drill *d, struct flotilla_client *client, struct
     int status = cli_client_call(client, "deleteTopic",
                                  json_pack("{ss sb}", "topic", plan->topic, "discard_messages", true), false,
                                  plan->timeout_ms, NULL, error);
-    if ((status != 0 && status != FLOTILLA_ERR_UNKNOWN_TOPIC) || d->phase == DRILL_STARTING)
+    if (status != 0 && status != FLOTILLA_ERR_UNKNOWN_TOPIC)
         return status;
+    if (!d->has_group)
+        return 0;
     /* A member that could not leave during a fault stays in the group until its session ends. */
     for (int64_t deadline_ms = drill_now_ms(d) + plan->timeout_ms;; cli_sleep_ms(20 * POLL_MS)) {
         status = cli_client_call(client, "deleteGroup", json_pack("{ss}", "group", plan->group), false,
@@ -98,7 +101,7 @@ int drill_start(struct drill *d, struct error *error)
 {
     drill_clients_start(d);
     int64_t deadline_ms = drill_now_ms(d) + d->plan.timeout_ms;
-    while (d->phase == DRILL_STARTING && (d->members == 0 || !d->has_worker)) {
+    while (d->phase == DRILL_STARTING && (!d->has_group || !d->has_worker)) {
         if (drill_now_ms(d) > deadline_ms)
             return error_set(error, FLOTILLA_ERR_TIMED_OUT,
                              "the %s did not accept a consumer in time; check `flotilla cluster status`",

@@ -62,6 +62,7 @@ struct drill {
     _Atomic enum drill_phase phase;  /* It only advances. */
     _Atomic unsigned members_wanted; /* 1 to DRILL_MEMBERS_MAX. */
     _Atomic unsigned members;        /* Those that have partitions. */
+    _Atomic bool has_group;          /* A member has joined at some time. */
     _Atomic bool has_worker;
     _Atomic unsigned traced_deliveries; /* Those whose outcome is committed. */
     _Atomic int64_t progress_ms;        /* The time of the latest acknowledgement or delivery. */

@@ -119,8 +119,8 @@ void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief)
     if (first == end)
         fprintf(out, "No pause of %" PRId64 " ms or more.\n", d->pauses.min_ms);
     else
-        fprintf(out, "%s%9s  %-6s %8s   %s%s\n", cli_colour(stdout, CLI_BOLD), "AT", "PAUSE", "LENGTH", "EVENT",
-                cli_colour(stdout, CLI_PLAIN));
+        fprintf(out, "%s%9s  %-6s %8s   %s%s\n", cli_colour(stdout, CLI_BOLD), "AT", "PAUSE", "LENGTH",
+                "EVENT", cli_colour(stdout, CLI_PLAIN));
     for (const struct pause *p = first; p < end; p++) {
         size_t rank = 0;
         for (const struct pause *other = first; other < end; other++)
@@ -218,17 +218,17 @@ static json_t *pauses_json(const struct drill *d)
     json_t *list = json_array();
     for (const struct pause *p = d->pauses.items; p < d->pauses.items + d->pauses.count; p++)
         json_array_append_new(list, json_pack("{ss sI sI sb ss sO*}", "flow", flow_names[p->flow], "at_ms",
-                                              (json_int_t)p->start_ms, "duration_ms", (json_int_t)p->longest_ms,
-                                              "ended", !p->is_unfinished, "explanation", explanation(d, p),
-                                              "event", p->event));
+                                              (json_int_t)p->start_ms, "duration_ms",
+                                              (json_int_t)p->longest_ms, "ended", !p->is_unfinished,
+                                              "explanation", explanation(d, p), "event", p->event));
     return list;
 }
 
 static json_t *reader_json(const struct drill *d, const struct checker_result *r, enum checker_reader reader)
 {
-    return json_pack("{ss sI sI sI}", "name", reader == READER_GROUP ? d->plan.group : d->plan.queue, "received",
-                     (json_int_t)d->checker.received[reader], "repeated", (json_int_t)r->redelivered[reader],
-                     "skipped", (json_int_t)r->skipped[reader]);
+    return json_pack("{ss sI sI sI}", "name", reader == READER_GROUP ? d->plan.group : d->plan.queue,
+                     "received", (json_int_t)d->checker.received[reader], "repeated",
+                     (json_int_t)r->redelivered[reader], "skipped", (json_int_t)r->skipped[reader]);
 }
 
 json_t *drill_json(const struct drill *d)

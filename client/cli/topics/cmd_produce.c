@@ -290,7 +290,8 @@ static int wait_for_all(struct produce *p, struct flotilla_producer *producer)
 static void print_json(const struct produce *p)
 {
     json_t *root = json_pack("{s:s, s:I, s:o*, s:I}", "topic", p->topic, "sent", (json_int_t)p->sent,
-                             "acknowledged", p->has_acks ? json_integer((json_int_t)p->delivered) : NULL, "failed", (json_int_t)p->failed);
+                             "acknowledged", p->has_acks ? json_integer((json_int_t)p->delivered) : NULL,
+                             "failed", (json_int_t)p->failed);
     json_dumpf(root, stdout, JSON_COMPACT);
     putchar('\n');
     json_decref(root);
@@ -309,16 +310,16 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
         return cli_failed(p->command, target, status, p->send_error.message);
     }
     if (interrupt_count() > 0) {
-        cli_error(p->command, "interrupted: %" PRIu64 " records %s, %" PRIu64 " %s", p->sent, accepted_word(p),
-                  p->delivered, delivered_word(p));
+        cli_error(p->command, "interrupted: %" PRIu64 " records %s, %" PRIu64 " %s", p->sent,
+                  accepted_word(p), p->delivered, delivered_word(p));
         return CLI_INTERRUPTED;
     }
     if (p->failed > 0 || flushed != 0) {
         struct error *error = &p->first_failure;
         if (error->code == 0)
             (void)error_set(error, flushed, "%s", flotilla_error_text(flushed));
-        error_wrap(error, "%" PRIu64 " of %" PRIu64 " records were not %s", p->sent - p->delivered,
-                   p->sent, delivered_word(p));
+        error_wrap(error, "%" PRIu64 " of %" PRIu64 " records were not %s", p->sent - p->delivered, p->sent,
+                   delivered_word(p));
         cli_error_with_advice(p->command, target, error->code, error->message);
         return CLI_FAILED;
     }
@@ -377,7 +378,9 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
     if (p->value_count == 0 && cli_is_terminal(in)) {
         cli_hint("enter one record per line; press Ctrl-D to finish");
     }
-    interrupt_catch(p->has_acks ? "acknowledgements of the records already sent, at most until --delivery-timeout" : "the buffered records to be sent, at most until --delivery-timeout",
+    interrupt_catch(p->has_acks
+                        ? "acknowledgements of the records already sent, at most until --delivery-timeout"
+                        : "the buffered records to be sent, at most until --delivery-timeout",
                     INTERRUPT_BREAKS_IO);
     p->started_ns = p->progress_ns = cli_now_ns();
     status = report(p, target, producer,

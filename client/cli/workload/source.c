@@ -22,11 +22,11 @@ static void order(void *data, uint64_t number, const void **key, size_t *key_siz
     *key = scratch;
     *key_size = (size_t)snprintf(scratch, KEY_SIZE, "customer-%" PRIu64, customer);
     *value = scratch + KEY_SIZE;
-    *value_size = (size_t)snprintf(scratch + KEY_SIZE, scratch_size - KEY_SIZE,
-                                   "{\"order\":%" PRIu64 ",\"event\":\"order.created\"" ",\"customer\":%" PRIu64
-                                   ",\"item\":\"%s\",\"quantity\":%" PRIu64 ",\"total_cents\":%" PRIu64 "}",
-                                   number, customer, items[mixed >> 20 & 7], 1 + (mixed >> 12 & 3),
-                                   199 + (mixed >> 30) % 20000);
+    *value_size = (size_t)snprintf(
+        scratch + KEY_SIZE, scratch_size - KEY_SIZE,
+        "{\"order\":%" PRIu64 ",\"event\":\"order.created\""
+        ",\"customer\":%" PRIu64 ",\"item\":\"%s\",\"quantity\":%" PRIu64 ",\"total_cents\":%" PRIu64 "}",
+        number, customer, items[mixed >> 20 & 7], 1 + (mixed >> 12 & 3), 199 + (mixed >> 30) % 20000);
 }
 
 const struct workload_source workload_orders = {order, NULL};

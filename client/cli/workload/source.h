@@ -1,4 +1,5 @@
-/* Message sources for checked loads: order events generated from the message number, or the lines of a file. */
+/* Message sources for checked loads: order events generated from the message number, or the lines of a file.
+ */
 #ifndef CLI_WORKLOAD_SOURCE_H
 #define CLI_WORKLOAD_SOURCE_H
 

@@ -8,8 +8,8 @@
 #define CLUSTER_SUPPORT_HARNESS_H
 
 #include "client/cli/local/local.h"
-#include "tests/cluster/support/workload.h"
 #include "flotilla.h"
+#include "tests/cluster/support/workload.h"
 
 struct scenario {
     struct local_cluster cluster;

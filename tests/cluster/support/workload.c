@@ -10,24 +10,12 @@ enum { SCRATCH_SIZE = 1024, POLL_MS = 50 };
 
 /* ---- producer ---- */
 
-static void note_recovery(struct workload *f, uint64_t number, int32_t partition)
-{
-    uint64_t fault = f->fault_ns;
-    if (fault == 0 || number < f->fault_number || partition < 0 || partition >= VERIFIER_PARTITIONS_MAX ||
-        !f->affected[partition] || f->recovered_ns[partition] != 0) {
-        return;
-    }
-    f->recovered_ns[partition] = cli_now_ns();
-}
-
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct workload *f = data;
     uint64_t number = (uint64_t)(uintptr_t)d->opaque;
     verifier_acknowledge(&f->verifier, number, d);
-    if (d->status == 0) {
-        note_recovery(f, number, d->partition);
-    } else if (f->verifier.failed == 1) {
+    if (d->status != 0 && f->verifier.failed == 1) {
         snprintf(f->error, sizeof(f->error), "%s", d->message);
     }
 }
@@ -201,44 +189,9 @@ bool workload_start(struct workload *f)
     return pthread_create(&f->producer_thread, NULL, producer_main, f) == 0;
 }
 
-void workload_mark_fault(struct workload *f, const bool affected[VERIFIER_PARTITIONS_MAX])
-{
-    memcpy(f->affected, affected, sizeof(f->affected));
-    f->fault_number = f->sent + 1;
-    f->fault_ns = cli_now_ns();
-}
-
 void workload_stop_producing(struct workload *f)
 {
     f->stop_producing = true;
-}
-
-static double recovery_ms(const struct workload *f, bool last)
-{
-    uint64_t result = 0;
-    for (int i = 0; i < VERIFIER_PARTITIONS_MAX; i++) {
-        uint64_t at = f->recovered_ns[i];
-        if (!f->affected[i]) {
-            continue;
-        }
-        if (at == 0 && last) {
-            return -1;
-        }
-        if (at != 0 && (result == 0 || (last ? at > result : at < result))) {
-            result = at;
-        }
-    }
-    return result == 0 ? -1 : (double)(result - f->fault_ns) / 1e6;
-}
-
-double workload_first_recovery_ms(const struct workload *f)
-{
-    return recovery_ms(f, false);
-}
-
-double workload_last_recovery_ms(const struct workload *f)
-{
-    return recovery_ms(f, true);
 }
 
 bool workload_finished(const struct workload *f)

@@ -7,9 +7,9 @@
 #ifndef TESTS_CLUSTER_SUPPORT_WORKLOAD_H
 #define TESTS_CLUSTER_SUPPORT_WORKLOAD_H
 
-#include "tests/cluster/support/verifier.h"
 #include "client/cli/workload/source.h"
 #include "client/context/profile.h"
+#include "tests/cluster/support/verifier.h"
 #include <pthread.h>
 
 enum { WORKLOAD_READERS_MAX = 8, WORKLOAD_ERROR_SIZE = 512 };
@@ -44,23 +44,9 @@ struct workload {
     _Atomic bool stop_producing;
     _Atomic bool stop;
     char error[WORKLOAD_ERROR_SIZE];
-
-    /* Failover timing. workload_mark_fault sets the first three fields. `recovered_ns` is the time at which
-     * each affected partition first acknowledged a record sent after the fault. */
-    _Atomic uint64_t fault_ns;
-    uint64_t fault_number;
-    bool affected[VERIFIER_PARTITIONS_MAX];
-    _Atomic uint64_t recovered_ns[VERIFIER_PARTITIONS_MAX];
 };
 
 bool workload_start(struct workload *f);
-/* Starts timing a failover. Call it right after the fault; `affected` marks the partitions that lost their
- * leader. */
-void workload_mark_fault(struct workload *f, const bool affected[VERIFIER_PARTITIONS_MAX]);
-/* These functions return the milliseconds from the fault until the first, or the last, affected partition
- * acknowledged a record again. They return -1 if that has not happened yet. */
-double workload_first_recovery_ms(const struct workload *f);
-double workload_last_recovery_ms(const struct workload *f);
 /* Asks the producer to stop early. The producer then sets `count` to the number of messages that it has
  * sent. */
 void workload_stop_producing(struct workload *f);

@@ -33,6 +33,7 @@ static void test_producer_reports_acks_0_records_as_soon_as_they_are_sent(void *
     producer_send_range(p, 0, 10);
     producer_await(p, 10, 100);
     assert_int_equal(p->r.offset[3], -1);
+    assert_int_equal(p->n.core->totals.records_acknowledged, 0);
     producer_check_log(p, 0, 0, 10);
     producer_stop(p);
 }

@@ -1,0 +1,195 @@
+/* Tests what the drill counts as a fault, and how it explains pauses. */
+#include "client/cli/drill/pauses.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { ALL = (1 << READERS) - 1, LOG = 1 << READER_TAIL | 1 << READER_AUDIT };
+
+/* Returns a checker whose one partition has `count` acknowledged records, of which retention keeps 100. */
+static struct checker *begin(uint64_t count)
+{
+    struct checker *c = calloc(1, sizeof(*c));
+    c->partition_count = 1;
+    c->retained = 100;
+    for (uint64_t i = 0; i < count; i++)
+        checker_produced(c, 0, i, true);
+    return c;
+}
+
+static void receive(struct checker *c, unsigned readers, uint64_t first, uint64_t end)
+{
+    for (enum checker_reader reader = 0; reader < READERS; reader++)
+        for (uint64_t i = first; (readers & 1u << reader) != 0 && i < end; i++)
+            checker_received(c, reader, 0, i);
+}
+
+/* Checks the result after the readers in `complete` have reached the marker, and frees the checker. */
+static void expect(struct checker *c, unsigned complete, struct checker_result expected)
+{
+    for (unsigned reader = 0; reader < READERS; reader++)
+        c->partitions[0].reads[reader].is_complete = (complete & 1u << reader) != 0;
+    struct checker_result result = checker_check(c);
+    assert_memory_equal(&result, &expected, sizeof(result));
+    checker_close(c);
+    free(c);
+}
+
+static void test_ranges_agree_with_an_array(void **state)
+{
+    struct ranges r = {0};
+    bool is_member[256] = {false};
+    (void)state;
+    for (uint32_t i = 0, x = 1; i < 4000; i++) {
+        x = x * 1664525 + 1013904223;
+        assert_int_equal(ranges_add(&r, x >> 24), !is_member[x >> 24]);
+        is_member[x >> 24] = true;
+        uint64_t number = i % 256, until = 256, change = number;
+        assert_int_equal(ranges_contain(&r, number, &until), is_member[number]);
+        while (change < 256 && is_member[change] == is_member[number])
+            change++;
+        assert_int_equal(until, change);
+    }
+    assert_int_equal(r.count, 1);
+    ranges_close(&r);
+}
+
+static void test_missing_record_is_lost_only_if_a_reader_has_passed_it(void **state)
+{
+    (void)state;
+    for (int has_marker = 0; has_marker <= 1; has_marker++) {
+        struct checker *c = begin(10);
+        receive(c, ALL, 0, 3);
+        receive(c, ALL, 5, 7);
+        expect(c, has_marker ? ALL : 0,
+               (struct checker_result){.lost = has_marker ? 5 : 2, .unverified = has_marker ? 0 : 3});
+    }
+}
+
+static void test_record_that_disappears_after_its_delivery_is_lost(void **state)
+{
+    (void)state;
+    for (int has_audit = 0; has_audit <= 1; has_audit++) {
+        struct checker *c = begin(10);
+        receive(c, ALL & ~(1 << READER_AUDIT), 0, 10);
+        expect(c, has_audit ? ALL : 0,
+               (struct checker_result){.lost = has_audit ? 10 : 0, .unverified = has_audit ? 0 : 10});
+    }
+}
+
+static void test_repetition_is_a_fault_only_in_the_log(void **state)
+{
+    struct checker *c = begin(10);
+    (void)state;
+    receive(c, ALL, 0, 10);
+    receive(c, ALL & ~LOG, 4, 10);
+    struct checker_result r = checker_check(c);
+    assert_false(checker_has_fault(&r));
+    receive(c, LOG, 9, 10);
+    r = checker_check(c);
+    assert_true(checker_has_fault(&r));
+    expect(c, ALL, (struct checker_result){.duplicated = 1, .redelivered = {6, 6}});
+}
+
+static void test_order_holds_except_in_the_queue_and_for_failed_records(void **state)
+{
+    struct checker *c = begin(4);
+    (void)state;
+    checker_produced(c, 0, 4, false);
+    checker_produced(c, 0, 5, true);
+    receive(c, 1 << READER_QUEUE, 3, 4);
+    receive(c, ALL, 1, 3);
+    receive(c, ALL, 0, 1);
+    receive(c, ALL & ~(1 << READER_QUEUE), 3, 4);
+    receive(c, ALL, 5, 6);
+    receive(c, ALL, 4, 5);
+    expect(c, ALL, (struct checker_result){.reordered = 1});
+}
+
+static void test_queue_has_skipped_a_record_only_once_it_is_empty(void **state)
+{
+    (void)state;
+    for (unsigned is_empty = 0; is_empty <= 1; is_empty++) {
+        struct checker *c = begin(10);
+        receive(c, LOG, 0, 10);
+        receive(c, ALL & ~LOG, 2, 10);
+        expect(c, is_empty ? ALL : LOG,
+               (struct checker_result){.skipped = {2, 2 * is_empty}, .unverified = 2 * !is_empty});
+    }
+}
+
+static void test_retention_neither_causes_nor_hides_a_loss(void **state)
+{
+    struct checker *c = begin(0);
+    (void)state;
+    for (uint64_t i = 0; i < 1000000; i++) {
+        checker_produced(c, 0, i, true);
+        receive(c, i == 7 ? 0 : i < 999800 ? ALL & ~(1 << READER_AUDIT) : ALL, i, i + 1);
+    }
+    assert_int_equal(c->partitions[0].reads[READER_TAIL].seen.count, 2);
+    expect(c, ALL, (struct checker_result){.lost = 1});
+
+    c = begin(1000); /* Retention overtakes all readers. */
+    receive(c, ALL, 800, 1000);
+    expect(c, ALL, (struct checker_result){.unverified = 800});
+}
+
+static void wait_for(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t start_ms, int64_t end_ms)
+{
+    pauses_expect(p, flow, partition, start_ms);
+    pauses_progress(p, flow, partition, end_ms);
+}
+
+static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
+{
+    static struct pauses p = {.min_ms = 20};
+    (void)state;
+    wait_for(&p, FLOW_WRITES, 0, 500, 519);
+    wait_for(&p, FLOW_WRITES, 0, 1000, 1030);
+    wait_for(&p, FLOW_WRITES, 1, 1001, 1041);
+    wait_for(&p, FLOW_WRITES, 0, 3000, 3050);
+    wait_for(&p, FLOW_GROUP, 0, 3000, 3060);
+    wait_for(&p, FLOW_GROUP, 0, 5000, 5060);
+    /* The cluster's clock is 90 s ahead of the drill's. */
+    json_t *events = json_loads(
+        "{\"now_ms\": 96000, \"items\": ["
+        "{\"id\": \"a\", \"type\": \"node_left\", \"time_ms\": 91000},"
+        "{\"id\": \"b\", \"type\": \"leaders_moved\", \"time_ms\": 91000, \"duration_ms\": 30},"
+        "{\"id\": \"c\", \"type\": \"group_rebalanced\", \"time_ms\": 93000, \"group\": \"ours\"},"
+        "{\"id\": \"d\", \"type\": \"group_rebalanced\", \"time_ms\": 95000, \"group\": \"other\"},"
+        "{\"id\": \"e\", \"type\": \"alert\", \"time_ms\": 95000}]}",
+        0, NULL);
+    pauses_explain(&p, events, "ours", 6000);
+    json_decref(events);
+    assert_int_equal(p.count, 4);
+    assert_int_equal(p.items[0].longest_ms, 40);
+    assert_string_equal(json_string_value(json_object_get(p.items[0].event, "id")), "b");
+    assert_null(p.items[1].event);
+    assert_string_equal(json_string_value(json_object_get(p.items[2].event, "id")), "c");
+    assert_null(p.items[3].event);
+
+    for (int64_t i = 10; i < 10 + 2 * PAUSES_MAX; i++)
+        wait_for(&p, FLOW_QUEUE, 0, i * 1000, i * 1000 + 20);
+    assert_int_equal(p.omitted, PAUSES_MAX + 4);
+    assert_int_equal(p.items[0].longest_ms, 40);
+    pauses_close(&p);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ranges_agree_with_an_array),
+        cmocka_unit_test(test_missing_record_is_lost_only_if_a_reader_has_passed_it),
+        cmocka_unit_test(test_record_that_disappears_after_its_delivery_is_lost),
+        cmocka_unit_test(test_repetition_is_a_fault_only_in_the_log),
+        cmocka_unit_test(test_order_holds_except_in_the_queue_and_for_failed_records),
+        cmocka_unit_test(test_queue_has_skipped_a_record_only_once_it_is_empty),
+        cmocka_unit_test(test_retention_neither_causes_nor_hides_a_loss),
+        cmocka_unit_test(test_pause_gets_only_an_event_of_its_time_and_kind),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
