@@ -21,7 +21,7 @@ def ask(c, *arguments):
 
 def local(c, action, *nodes):
     for node in nodes:
-        c.tool("local", action, str(node), "--dir", c.directory)
+        c.local(action, str(node))
 
 
 def leftovers(c):

@@ -29,7 +29,7 @@ enum {
     STATUS_TIMEOUT_MS = 250,
     TIMEOUT_MS = 20000,
     PAUSE_MIN_MS = 5,
-    PREVIEW_SIZE = 32,
+    PREVIEW_SIZE = 42,
     SECONDS_MIN = 4, /* Leaves time to watch the story even with few orders. */
 };
 
@@ -225,6 +225,7 @@ static void abbreviate(json_t *message)
     const char *value = cli_member_text(message, "value");
     json_t *event;
     size_t i;
+    json_object_del(message, "event");
     if (strlen(value) > PREVIEW_SIZE) {
         int size = PREVIEW_SIZE - 3;
         while ((value[size] & 0xc0) == 0x80)
@@ -372,8 +373,7 @@ static bool ask(const char *prompt)
 /* Names the next command, and in a terminal offers the console. Returns the exit status. */
 static int offer_more(struct demo *d)
 {
-    printf("Next: %s local start, then break it during %s drill\n", program_invocation_short_name,
-           program_invocation_short_name);
+    printf("Next: %s local start   # then break it during `flotilla drill`\n", program_invocation_name);
     if (!cli_is_terminal(stdout) || tcgetpgrp(STDIN_FILENO) != getpgrp() ||
         !ask("Keep this cluster running, and watch it in the console? [Y/n] "))
         return CLI_OK;

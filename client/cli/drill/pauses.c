@@ -6,6 +6,19 @@
 
 /* Covers the error of mapping the cluster's time, and a client's back-off before it notices a change. */
 enum { SLACK_MS = 150 };
+enum { NOTABLE_MS = 250 };
+
+bool pause_is_notable(const struct pause *p)
+{
+    return p->longest_ms >= NOTABLE_MS || (p->event != NULL && cli_member(p->event, "group") == NULL);
+}
+
+bool pause_outranks(const struct pause *a, const struct pause *b)
+{
+    if (pause_is_notable(a) != pause_is_notable(b))
+        return pause_is_notable(a);
+    return a->longest_ms != b->longest_ms ? a->longest_ms > b->longest_ms : a > b;
+}
 
 /* Returns the pause at `index`, whose event the caller now owns. */
 static struct pause take(struct pauses *p, size_t index)
@@ -29,10 +42,11 @@ static void add(struct pauses *p, struct pause added)
             json_decref(old.event);
     }
     if (p->count == PAUSES_MAX) {
-        size_t shortest = 0;
-        for (size_t i = 1; i < p->count; i++)
-            shortest = p->items[i].longest_ms < p->items[shortest].longest_ms ? i : shortest;
-        json_decref(take(p, shortest).event);
+        /* The newest pauses are kept, because their events may not have been read yet. */
+        size_t least = 0;
+        for (size_t i = 1; i < PAUSES_MAX * 3 / 4; i++)
+            least = pause_outranks(&p->items[least], &p->items[i]) ? i : least;
+        json_decref(take(p, least).event);
         p->omitted++;
     }
     p->items[p->count++] = added;

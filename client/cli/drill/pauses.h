@@ -25,7 +25,7 @@ struct pause {
 /* Start with a zeroed struct, and set `min_ms`. */
 struct pauses {
     int64_t min_ms;
-    uint64_t omitted;               /* The shortest pauses, for which `items` had no space. */
+    uint64_t omitted;               /* Pauses of low rank, for which `items` had no space. */
     struct pause items[PAUSES_MAX]; /* In the order of their ends. */
     size_t count;
     struct {
@@ -33,6 +33,11 @@ struct pauses {
         int64_t since_ms;
     } waits[FLOWS][CHECKER_PARTITIONS_MAX];
 };
+
+/* Returns true if the pause is long, or if a failure of the cluster explains it. */
+bool pause_is_notable(const struct pause *p);
+/* Orders the pauses of one array: the notable ones first, and then by length. */
+bool pause_outranks(const struct pause *a, const struct pause *b);
 
 /* Starts a wait, unless the partition is waiting already. */
 void pauses_expect(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t now_ms);

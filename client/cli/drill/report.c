@@ -3,9 +3,11 @@
 
 #include "client/cli/util/operation.h"
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { RATE_WINDOW_MS = 1000, STALL_MS = 500, BAR_WIDTH = 20, EXPLANATION_WIDTH = 50, TEXT_SIZE = 32 };
+enum { PAUSES_SHOWN_MIN = 3 };
 
 /* The text lasts until the end of the enclosing block. */
 #define COUNT(number) cli_count((char[TEXT_SIZE]){0}, TEXT_SIZE, (number))
@@ -84,13 +86,10 @@ static const char *explanation(const struct drill *d, const struct pause *p)
     return d->events_status != 0 ? "the events could not be read" : "";
 }
 
-static bool matters_more(const struct pause *a, const struct pause *b)
+static int compare_starts(const void *a, const void *b)
 {
-    const bool a_stands_out = a->event != NULL || a->longest_ms >= STALL_MS;
-    const bool b_stands_out = b->event != NULL || b->longest_ms >= STALL_MS;
-    if (a_stands_out != b_stands_out)
-        return a_stands_out;
-    return a->longest_ms != b->longest_ms ? a->longest_ms > b->longest_ms : a > b;
+    const int64_t a_ms = ((const struct pause *)a)->start_ms, b_ms = ((const struct pause *)b)->start_ms;
+    return (a_ms > b_ms) - (a_ms < b_ms);
 }
 
 static void print_pause(FILE *out, const struct drill *d, const struct pause *p, bool is_brief)
@@ -113,9 +112,12 @@ static void print_pause(FILE *out, const struct drill *d, const struct pause *p,
 
 void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief)
 {
+    struct pause shown[PAUSES_MAX];
+    size_t count = 0;
+    int64_t hidden_ms = 0;
+    char length[TEXT_SIZE];
     pthread_mutex_lock(&d->lock);
     const struct pause *first = d->pauses.items, *end = first + d->pauses.count;
-    uint64_t hidden = d->pauses.omitted;
     if (first == end)
         fprintf(out, "No pause of %" PRId64 " ms or more.\n", d->pauses.min_ms);
     else
@@ -124,14 +126,18 @@ void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief)
     for (const struct pause *p = first; p < end; p++) {
         size_t rank = 0;
         for (const struct pause *other = first; other < end; other++)
-            rank += matters_more(other, p);
-        if (rank < limit)
-            print_pause(out, d, p, is_brief);
-        else
-            hidden++;
+            rank += pause_outranks(other, p);
+        if (rank < (pause_is_notable(p) ? limit : PAUSES_SHOWN_MIN))
+            shown[count++] = *p;
+        else if (p->longest_ms > hidden_ms)
+            hidden_ms = p->longest_ms;
     }
-    if (hidden > 0)
-        fprintf(out, "%9s  and %s more%s\n", "", COUNT(hidden), is_brief ? "" : "; --json lists the longest");
+    qsort(shown, count, sizeof(*shown), compare_starts);
+    for (size_t i = 0; i < count; i++)
+        print_pause(out, d, &shown[i], is_brief);
+    if (count < d->pauses.count)
+        fprintf(out, "%9s  and %s more of at most %s\n", "",
+                COUNT(d->pauses.count + d->pauses.omitted - count), length_text(length, hidden_ms));
     pthread_mutex_unlock(&d->lock);
 }
 

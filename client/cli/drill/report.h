@@ -17,7 +17,7 @@ struct drill_meter {
 void drill_meter_update(struct drill_meter *m, struct drill *d);
 /* Prints a row for each flow, with a bar if the load has a fixed size. */
 void drill_print_flows(FILE *out, const struct drill *d, const struct drill_meter *m);
-/* Prints up to `limit` pauses with their explanations, and prefers those that are explained or long. With
+/* Prints up to `limit` notable pauses with their explanations, or at least the few longest. With
  * `is_brief`, each pause has only one line. Takes the drill's lock. */
 void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief);
 

@@ -138,7 +138,8 @@ static void test_retention_neither_causes_nor_hides_a_loss(void **state)
     expect(c, ALL, (struct checker_result){.unverified = 800});
 }
 
-static void wait_for(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t start_ms, int64_t end_ms)
+static void wait_for(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t start_ms,
+                     int64_t end_ms)
 {
     pauses_expect(p, flow, partition, start_ms);
     pauses_progress(p, flow, partition, end_ms);
