@@ -40,9 +40,9 @@ class Drill:
         return ask(self.c, "topic", "describe", self.topic)["partition_details"][0]
 
     def await_records(self):
-        eventually(lambda: "high_watermark" in self.partition(), 60)
-        goal = self.partition()["high_watermark"] + 100
-        eventually(lambda: self.partition().get("high_watermark", 0) > goal, 60)
+        eventually(lambda: "end_offset" in self.partition(), 60)
+        goal = self.partition()["end_offset"] + 100
+        eventually(lambda: self.partition().get("end_offset", 0) > goal, 60)
 
     def end(self, status):
         self.process.send_signal(signal.SIGINT)
@@ -115,7 +115,7 @@ def test_foreign_record_is_found():
 def test_retention_bounds_the_disk_and_is_no_loss():
     with cluster("--node-option=--retention-check=100ms") as c, \
             drill(c, "--partitions", "1", "--max-disk", "2MiB", "--rate", "2000") as d:
-        eventually(lambda: d.partition().get("log_start_offset", 0) > 0, 120)
+        eventually(lambda: d.partition().get("start_offset", 0) > 0, 120)
         assert d.partition()["size_bytes"] < 4 << 20
         assert d.end(0)["unverified"] == 0
 

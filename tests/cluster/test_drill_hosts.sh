@@ -13,8 +13,8 @@ holds() { describe "$1" >/dev/null; }
 settled() { holds 'all(.partition_details[]; .in_sync | length == 3)'; }
 # Waits until the other nodes lead all partitions, and commit new records.
 survives() {
-    wait_for 30 "leaders other than node $1" holds "all(.partition_details[]; .leader != $1 and .high_watermark != null)"
-    local total='[.partition_details[].high_watermark] | add'
+    wait_for 30 "leaders other than node $1" holds "all(.partition_details[]; .leader != $1 and .end_offset != null)"
+    local total='[.partition_details[].end_offset] | add'
     wait_for 30 "progress without node $1" holds "$total > $(describe "$total") + 1000"
 }
 choose_victim() {

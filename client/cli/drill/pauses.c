@@ -95,7 +95,7 @@ static int relevance(const json_t *event, enum pause_flow flow, const char *grou
     const char *type = cli_member_text(event, "type");
     if (strcmp(type, "leaders_moved") == 0)
         return 3;
-    if (strcmp(type, "node_left") == 0)
+    if (strcmp(type, "node_left") == 0 || strcmp(type, "node_isolated") == 0)
         return 2;
     return flow == FLOW_GROUP && strcmp(type, "group_rebalanced") == 0 &&
            strcmp(cli_member_text(event, "group"), group) == 0;
