@@ -38,7 +38,7 @@ wait_for 60 'all replicas in sync' settled
 
 kill -TERM $drill
 wait $drill || fail "the drill has exited with $?: $(cat result)"
-jq -c 'del(.pauses), (.pauses[] | select(.event) | del(.event))' result
+jq -c 'del(.pauses), (.pauses[] | select(.event and .duration_ms > 100) | del(.event))' result
 jq -e '.verdict == "passed" and .acknowledged > 3000 and .acknowledged == .group.received and .acknowledged == .queue.received' result ||
     fail 'the counts are wrong'
 jq -e "[.pauses[] | select(.flow == \"writes\") | .event | select(.type == \"leaders_moved\")] | unique_by(.id) |

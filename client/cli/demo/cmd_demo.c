@@ -118,8 +118,8 @@ static int64_t failover_ms(const struct demo *d)
     const struct pauses *pauses = &d->drill->pauses;
     for (const struct pause *p = pauses->items; d->victim != 0 && p < pauses->items + pauses->count; p++)
         if (p->flow == FLOW_WRITES && p->end_ms >= d->killed_ms && p->start_ms <= d->killed_ms + TICK_MS &&
-            p->longest_ms > longest_ms)
-            longest_ms = p->longest_ms;
+            p->length_ms > longest_ms)
+            longest_ms = p->length_ms;
     pthread_mutex_unlock(&d->drill->lock);
     return longest_ms;
 }

@@ -10,22 +10,20 @@ enum { NOTABLE_MS = 250 };
 
 bool pause_is_notable(const struct pause *p)
 {
-    return p->longest_ms >= NOTABLE_MS || (p->event != NULL && cli_member(p->event, "group") == NULL);
+    return p->length_ms >= NOTABLE_MS || (p->event != NULL && cli_member(p->event, "group") == NULL);
 }
 
 bool pause_outranks(const struct pause *a, const struct pause *b)
 {
     if (pause_is_notable(a) != pause_is_notable(b))
         return pause_is_notable(a);
-    return a->longest_ms != b->longest_ms ? a->longest_ms > b->longest_ms : a > b;
+    return a->length_ms != b->length_ms ? a->length_ms > b->length_ms : a > b;
 }
 
-/* Returns the pause at `index`, whose event the caller now owns. */
-static struct pause take(struct pauses *p, size_t index)
+static void drop(struct pauses *p, size_t index)
 {
-    struct pause taken = p->items[index];
-    memmove(p->items + index, p->items + index + 1, (--p->count - index) * sizeof(taken));
-    return taken;
+    json_decref(p->items[index].event);
+    memmove(p->items + index, p->items + index + 1, (--p->count - index) * sizeof(*p->items));
 }
 
 static void add(struct pauses *p, struct pause added)
@@ -33,20 +31,16 @@ static void add(struct pauses *p, struct pause added)
     for (size_t i = p->count; i > 0 && p->items[i - 1].end_ms > added.start_ms; i--) {
         if (p->items[i - 1].flow != added.flow)
             continue;
-        struct pause old = take(p, i - 1);
-        added.start_ms = old.start_ms < added.start_ms ? old.start_ms : added.start_ms;
-        added.longest_ms = old.longest_ms > added.longest_ms ? old.longest_ms : added.longest_ms;
-        if (added.event == NULL)
-            added.event = old.event;
-        else
-            json_decref(old.event);
+        if (p->items[i - 1].length_ms >= added.length_ms)
+            return;
+        drop(p, i - 1);
     }
     if (p->count == PAUSES_MAX) {
         /* The newest pauses are kept, because their events may not have been read yet. */
         size_t least = 0;
         for (size_t i = 1; i < PAUSES_MAX * 3 / 4; i++)
             least = pause_outranks(&p->items[least], &p->items[i]) ? i : least;
-        json_decref(take(p, least).event);
+        drop(p, least);
         p->omitted++;
     }
     p->items[p->count++] = added;

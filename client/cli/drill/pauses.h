@@ -1,8 +1,8 @@
 /* The pauses of a drill, and the cluster's events that explain them.
  *
- * A partition *waits* while it has work for a flow and makes no progress. A pause is a set of long waits of
- * one flow that overlap. Times are in milliseconds since the start of the drill. The module does no I/O, and
- * needs the caller's lock. */
+ * A partition *waits* while it has work for a flow and makes no progress. A pause is a long wait. Of those of
+ * one flow that overlap, only the longest is kept. Times are in milliseconds since the start of the drill.
+ * The module does no I/O, and needs the caller's lock. */
 #ifndef CLI_DRILL_PAUSES_H
 #define CLI_DRILL_PAUSES_H
 
@@ -16,7 +16,7 @@ enum pause_flow { FLOW_GROUP = READER_GROUP, FLOW_QUEUE = READER_QUEUE, FLOW_WRI
 struct pause {
     enum pause_flow flow;
     int64_t start_ms, end_ms;
-    int64_t longest_ms; /* The longest wait of one partition. */
+    int64_t length_ms;
     bool is_unfinished; /* The drill has ended before the pause. */
     bool is_looked_up;  /* The events were read after its end. */
     json_t *event;      /* The ClusterEvent that explains it, or NULL. */

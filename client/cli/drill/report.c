@@ -92,13 +92,23 @@ static int compare_starts(const void *a, const void *b)
     return (a_ms > b_ms) - (a_ms < b_ms);
 }
 
+/* Returns true if the same event explains a longer pause of the same flow. */
+static bool is_aftermath(const struct pauses *all, const struct pause *p)
+{
+    for (const struct pause *other = all->items; p->event != NULL && other < all->items + all->count; other++)
+        if (other->flow == p->flow && pause_outranks(other, p) &&
+            json_equal(cli_member(other->event, "id"), cli_member(p->event, "id")))
+            return true;
+    return false;
+}
+
 static void print_pause(FILE *out, const struct drill *d, const struct pause *p, bool is_brief)
 {
     char start[2 * TEXT_SIZE], length[TEXT_SIZE], head[4 * TEXT_SIZE];
     const char *text = explanation(d, p);
     snprintf(start, sizeof(start), "%.1f s", (double)p->start_ms / 1000);
     int indent = snprintf(head, sizeof(head), "%9s  %-6s %8s%c  ", start, flow_names[p->flow],
-                          length_text(length, p->longest_ms), p->is_unfinished ? '+' : ' ');
+                          length_text(length, p->length_ms), p->is_unfinished ? '+' : ' ');
     do {
         int size = (int)strlen(text);
         const char *space = size > EXPLANATION_WIDTH ? memrchr(text, ' ', EXPLANATION_WIDTH + 1) : NULL;
@@ -113,6 +123,7 @@ static void print_pause(FILE *out, const struct drill *d, const struct pause *p,
 void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief)
 {
     struct pause shown[PAUSES_MAX];
+    bool is_hidden[PAUSES_MAX];
     size_t count = 0;
     int64_t hidden_ms = 0;
     char length[TEXT_SIZE];
@@ -123,14 +134,16 @@ void drill_print_pauses(FILE *out, struct drill *d, size_t limit, bool is_brief)
     else
         fprintf(out, "%s%9s  %-6s %8s   %s%s\n", cli_colour(stdout, CLI_BOLD), "AT", "PAUSE", "LENGTH",
                 "EVENT", cli_colour(stdout, CLI_PLAIN));
+    for (const struct pause *p = first; p < end; p++)
+        is_hidden[p - first] = is_aftermath(&d->pauses, p);
     for (const struct pause *p = first; p < end; p++) {
         size_t rank = 0;
         for (const struct pause *other = first; other < end; other++)
-            rank += pause_outranks(other, p);
-        if (rank < (pause_is_notable(p) ? limit : PAUSES_SHOWN_MIN))
+            rank += !is_hidden[other - first] && pause_outranks(other, p);
+        if (!is_hidden[p - first] && rank < (pause_is_notable(p) ? limit : PAUSES_SHOWN_MIN))
             shown[count++] = *p;
-        else if (p->longest_ms > hidden_ms)
-            hidden_ms = p->longest_ms;
+        else if (p->length_ms > hidden_ms)
+            hidden_ms = p->length_ms;
     }
     qsort(shown, count, sizeof(*shown), compare_starts);
     for (size_t i = 0; i < count; i++)
@@ -225,7 +238,7 @@ static json_t *pauses_json(const struct drill *d)
     for (const struct pause *p = d->pauses.items; p < d->pauses.items + d->pauses.count; p++)
         json_array_append_new(list, json_pack("{ss sI sI sb ss sO*}", "flow", flow_names[p->flow], "at_ms",
                                               (json_int_t)p->start_ms, "duration_ms",
-                                              (json_int_t)p->longest_ms, "ended", !p->is_unfinished,
+                                              (json_int_t)p->length_ms, "ended", !p->is_unfinished,
                                               "explanation", explanation(d, p), "event", p->event));
     return list;
 }

@@ -167,7 +167,7 @@ static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
     pauses_explain(&p, events, "ours", 6000);
     json_decref(events);
     assert_int_equal(p.count, 4);
-    assert_int_equal(p.items[0].longest_ms, 40);
+    assert_int_equal(p.items[0].length_ms, 40);
     assert_string_equal(json_string_value(json_object_get(p.items[0].event, "id")), "b");
     assert_null(p.items[1].event);
     assert_string_equal(json_string_value(json_object_get(p.items[2].event, "id")), "c");
@@ -176,7 +176,7 @@ static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
     for (int64_t i = 10; i < 10 + 2 * PAUSES_MAX; i++)
         wait_for(&p, FLOW_QUEUE, 0, i * 1000, i * 1000 + 20);
     assert_int_equal(p.omitted, PAUSES_MAX + 4);
-    assert_int_equal(p.items[0].longest_ms, 40);
+    assert_int_equal(p.items[0].length_ms, 40);
     pauses_close(&p);
 }
 
