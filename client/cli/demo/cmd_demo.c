@@ -29,7 +29,7 @@ enum {
     STATUS_TIMEOUT_MS = 250,
     TIMEOUT_MS = 20000,
     PAUSE_MIN_MS = 5,
-    PREVIEW_SIZE = 42,
+    PREVIEW_SIZE = 39,
     SECONDS_MIN = 4, /* Leaves time to watch the story even with few orders. */
 };
 
@@ -141,7 +141,7 @@ static void tell_retry(struct demo *d)
     const int64_t pause_ms = failover_ms(d);
     if (pause_ms >= 0)
         snprintf(pause, sizeof(pause), " Writes paused for %" PRId64 " ms.", pause_ms);
-    tell(d, "4. Node %u takes over, and the queue retries the order.%s", d->order_leader, pause);
+    tell(d, "4. Node %u takes over, and the queue retries it.%s", d->order_leader, pause);
 }
 
 static bool restart_victim(struct demo *d)
@@ -183,7 +183,7 @@ static bool take_step(struct demo *d)
         d->drill->members_wanted = DRILL_MEMBERS_MAX;
         break;
     case STEP_SCALED:
-        tell(d, "2. The group " GROUP " scales to %d members. The queue " QUEUE " gets each order too.",
+        tell(d, "2. The group " GROUP " scales to %d members. The queue " QUEUE " reads them too.",
              DRILL_MEMBERS_MAX);
         break;
     case STEP_KILL:
