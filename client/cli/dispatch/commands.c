@@ -35,7 +35,7 @@ static const struct cli_command *const files[] = {
     migrate_commands,       route_commands,       drill_commands};
 
 const struct cli_group cli_groups[] = {
-    {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},
+    {"dev, demo, local, drill", "Run a node or a cluster, and test a failover", "Try"},
     {"migrate", "Move in from RabbitMQ or Kafka", NULL},
     {"topic, partition", "Manage topics, and place their replicas", "Logs"},
     {"produce, consume", "Write and read records", NULL},
@@ -47,7 +47,7 @@ const struct cli_group cli_groups[] = {
     {"cluster, connection", "Check health, change nodes, close connections", NULL},
     {"backup, restore, standby", "Watch the backup, restore it, or switch sites", NULL},
     {"export, apply, api", "Keep definitions in a file, or call the API", NULL},
-    {"doctor, log, drill, bench", "Check a host, its files or a failover; measure", NULL},
+    {"doctor, log, bench", "Check a host or a node's files, and measure", NULL},
     {"init, cert", "Write the keys and settings of a cluster", "Secure"},
     {"user, role, acl, quota", "Manage users, their rights and their limits", NULL},
     {"context, completion", "Store connections, and set up the shell", "Tool"},
