@@ -5,7 +5,7 @@
 extern const struct cli_command acl_commands[], acl_explain_commands[], api_commands[], apply_commands[],
     backup_commands[], balance_commands[], bench_commands[], cert_commands[], cert_node_commands[],
     cluster_commands[], cluster_config_commands[], completion_commands[], consume_commands[],
-    context_commands[], dead_commands[], demo_commands[], dev_commands[], doctor_commands[],
+    context_commands[], dead_commands[], demo_commands[], dev_commands[], doctor_commands[], drill_commands[],
     exchange_commands[], group_commands[], history_commands[], init_commands[], local_commands[],
     log_commands[], loss_commands[], migrate_commands[], monitor_commands[], partition_commands[],
     pipe_commands[], policy_commands[], produce_commands[], queue_commands[], queue_describe_commands[],
@@ -32,10 +32,10 @@ static const struct cli_command *const files[] = {
     context_commands,       init_commands,        cert_node_commands,
     cert_commands,          local_commands,       bench_commands,
     log_commands,           doctor_commands,      completion_commands,
-    migrate_commands,       route_commands};
+    migrate_commands,       route_commands,       drill_commands};
 
 const struct cli_group cli_groups[] = {
-    {"dev, demo, local", "Run one node, see a failover, or run a cluster", "Try"},
+    {"dev, demo, local, drill", "Run a node or a cluster, and test a failover", "Try"},
     {"migrate", "Move in from RabbitMQ or Kafka", NULL},
     {"topic, partition", "Manage topics, and place their replicas", "Logs"},
     {"produce, consume", "Write and read records", NULL},

@@ -1,24 +1,18 @@
-/* The test workload of the demo and the fault tests: one producer and several readers of numbered messages,
+/* The workload of the fault tests: one producer and several readers of numbered messages,
  * each on its own thread with its own client.
  *
  * The caller fills in the first fields of a struct workload, then calls workload_start, workload_join and
  * workload_close. Every reader reads the entire topic. After workload_join, the caller checks each reader's
  * records against the acknowledgements with verifier.h. */
-#ifndef CLI_WORKLOAD_WORKLOAD_H
-#define CLI_WORKLOAD_WORKLOAD_H
+#ifndef TESTS_CLUSTER_SUPPORT_WORKLOAD_H
+#define TESTS_CLUSTER_SUPPORT_WORKLOAD_H
 
-#include "client/cli/workload/verifier.h"
+#include "client/cli/workload/source.h"
 #include "client/context/profile.h"
+#include "tests/cluster/support/verifier.h"
 #include <pthread.h>
 
 enum { WORKLOAD_READERS_MAX = 8, WORKLOAD_ERROR_SIZE = 512 };
-
-/* Maps a message number to its key and value. The function must be deterministic and thread-safe. */
-struct workload_source {
-    void (*message)(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
-                    size_t *value_size, char *scratch, size_t scratch_size);
-    void *data;
-};
 
 struct workload_reader {
     struct workload *workload;
@@ -50,23 +44,9 @@ struct workload {
     _Atomic bool stop_producing;
     _Atomic bool stop;
     char error[WORKLOAD_ERROR_SIZE];
-
-    /* Failover timing. workload_mark_fault sets the first three fields. `recovered_ns` is the time at which
-     * each affected partition first acknowledged a record sent after the fault. */
-    _Atomic uint64_t fault_ns;
-    uint64_t fault_number;
-    bool affected[VERIFIER_PARTITIONS_MAX];
-    _Atomic uint64_t recovered_ns[VERIFIER_PARTITIONS_MAX];
 };
 
 bool workload_start(struct workload *f);
-/* Starts timing a failover. Call it right after the fault; `affected` marks the partitions that lost their
- * leader. */
-void workload_mark_fault(struct workload *f, const bool affected[VERIFIER_PARTITIONS_MAX]);
-/* These functions return the milliseconds from the fault until the first, or the last, affected partition
- * acknowledged a record again. They return -1 if that has not happened yet. */
-double workload_first_recovery_ms(const struct workload *f);
-double workload_last_recovery_ms(const struct workload *f);
 /* Asks the producer to stop early. The producer then sets `count` to the number of messages that it has
  * sent. */
 void workload_stop_producing(struct workload *f);
