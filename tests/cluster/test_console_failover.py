@@ -153,7 +153,7 @@ def test_buttons():
 
         press(tab, 1, "Kill")  # The proxy has been using this node.
         await_leads(tab, lambda counts: counts["1"] == 0 and sum(counts.values()) >= total)
-        expect(events).to_contain_text(re.compile(r"moved from node 1 to"))
+        expect(events).to_contain_text(re.compile(r"moved from node 1 to nodes? [23]"))
         photograph(tab, "killed")
         press(tab, 1, "Restart")
         expect(events).to_contain_text(re.compile(r"node 1 returned", re.I))
@@ -161,7 +161,7 @@ def test_buttons():
 
         press(tab, 2, "Freeze")
         await_leads(tab, lambda counts: counts["2"] == 0 and sum(counts.values()) >= total)
-        expect(events).to_contain_text(re.compile(r"moved from node 2 to"))
+        expect(events).to_contain_text(re.compile(r"moved from node 2 to node(s 1 and 3| [13]);"))
         tab.open("nodes")
         expect(tab.row("Node 2").first).to_contain_text("Resume")
         photograph(tab, "frozen")
