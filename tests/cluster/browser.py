@@ -47,6 +47,10 @@ class Console:
         if message.type == "error" and not message.text.startswith("Failed to load resource"):
             self.faults.append(message.text)
 
+    def stay(self):
+        """Keeps the page on its node while that is down, by making the other nodes unreachable."""
+        self.page.route("**/livez", lambda route: route.abort())
+
     def open(self, address):
         self.page.goto(f"{self.url}/#/{address}")
 

@@ -135,7 +135,7 @@ def test_story():
         tab.shows("Node 2 is down")
         c.local("restart", "2")
         report_delay(tab, "All 3 nodes are up")
-        tab.page.route("**/livez", lambda route: route.abort())  # The browser reaches no other node, so the page stays.
+        tab.stay()
         c.local("kill", "1")
         tab.shows("The node that serves this console does not respond")
         tab.shows("The state of the cluster is unknown")
@@ -177,7 +177,7 @@ def test_nodes():
         tab.shows("Do not stop node 3 now")
         c.local("restart", "2")
         tab.shows("Node 3 can be stopped")
-        tab.page.route("**/livez", lambda route: route.abort())
+        tab.stay()
         c.local("kill", "1")
         expect(tab.main).not_to_contain_text("can be stopped")
 
@@ -1019,6 +1019,7 @@ def confirm(tab, button, action, word):
 
 
 def check_conflict(c, tab):
+    tab.stay()
     c.local("stop")
     shutil.copytree(c.directory, c.directory + "-copy")
     c.local("start")
@@ -1037,6 +1038,7 @@ def check_conflict(c, tab):
 
 
 def check_kept_history(c, tab):
+    tab.stay()
     c.local("stop")
     with unittest.mock.patch.dict(os.environ, FLOTILLA_ARCHIVE_WINDOW="1h"):
         c.local("start")
@@ -1061,6 +1063,7 @@ def check_damaged(c, tab):
 
 
 def check_waiting(c, tab):
+    tab.stay()
     with cluster("--nodes", "1", "--archive", c.archive) as standby:
         standby.tool("standby", "start")
     c.local("stop")
