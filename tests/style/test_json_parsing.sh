@@ -13,7 +13,7 @@ allowed=(
     'api/definitions/file_read' 'frontend/nats/jetstream/consumers/wire' 'security/(access_policy|jwt)'
     'selector/filter_policy'
     # A node has written the text, or has checked it before it was stored.
-    'api/(call|definitions/(execute|file_write|plan_prune|plan_rules|rabbitmq_write))' 'monitor/events'
+    'api/(call|definitions/(execute|file_write|plan_prune|plan_rules|rabbitmq_write))' 'monitor/event_writer'
     'frontend/(common/api/api|http/registry/confluent|management/management|sqs/call/permissions)'
     'frontend/nats/jetstream/(consumers/config|consumers/config_check|streams/config)'
     'bucket/credentials' 'security/oidc' # The operator has chosen the server.

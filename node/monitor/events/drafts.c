@@ -26,12 +26,12 @@ enum {
 
 /* ---- observations ---- */
 
-struct draft *draft_create(struct cluster_events *e, Flotilla__Monitor__Event__Type type, uint32_t host_id,
-                           uint64_t since_ms)
+struct event_draft *draft_create(struct cluster_events *e, Flotilla__Monitor__Event__Type type,
+                                 uint32_t host_id, uint64_t since_ms)
 {
     if (e->draft_counts[event_class_of(type)] == DRAFTS_PER_CLASS)
         return NULL;
-    struct draft *d = memory_zalloc(sizeof(*d));
+    struct event_draft *d = memory_zalloc(sizeof(*d));
     flotilla__monitor__event__init(&d->event);
     d->event.type = type;
     d->event.node = host_id;
@@ -47,13 +47,13 @@ struct draft *draft_create(struct cluster_events *e, Flotilla__Monitor__Event__T
     return d;
 }
 
-struct draft *draft_extend(struct cluster_events *e, Flotilla__Monitor__Event__Type type, uint32_t host_id,
-                           const char *name, uint64_t since_ms, uint64_t quiet_ms)
+struct event_draft *draft_extend(struct cluster_events *e, Flotilla__Monitor__Event__Type type,
+                                 uint32_t host_id, const char *name, uint64_t since_ms, uint64_t quiet_ms)
 {
     const uint64_t now_ms = events_now_ms(e);
-    struct draft *d = NULL;
+    struct event_draft *d = NULL;
     LIST_FOR_EACH (node, &e->drafts) {
-        struct draft *other = LIST_ITEM(node, struct draft, node);
+        struct event_draft *other = LIST_ITEM(node, struct event_draft, node);
         if (other->event.type == type && other->event.node == host_id && now_ms < other->open_until_ms &&
             strcmp(other->name, name) == 0)
             d = other;
@@ -68,7 +68,7 @@ struct draft *draft_extend(struct cluster_events *e, Flotilla__Monitor__Event__T
     return d;
 }
 
-void draft_describe(struct draft *d, const char *format, ...)
+void draft_describe(struct event_draft *d, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -77,7 +77,7 @@ void draft_describe(struct draft *d, const char *format, ...)
     utf8_repair(d->message);
 }
 
-static void remove_draft(struct cluster_events *e, struct draft *d)
+static void remove_draft(struct cluster_events *e, struct event_draft *d)
 {
     e->draft_counts[event_class_of(d->event.type)]--;
     list_remove(&d->node);
@@ -103,12 +103,12 @@ const cluster_event *events_find_newest(const struct cluster_events *e,
 
 static bool is_same_alert(const cluster_event *event, const void *data)
 {
-    const struct draft *d = data;
+    const struct event_draft *d = data;
     return event->type == EVENT_TYPE(ALERT) && strcmp(event->name, d->name) == 0 &&
            strcmp(event->subject, d->subject) == 0;
 }
 
-static bool is_news_of_alert(const struct cluster_events *e, const struct draft *d)
+static bool is_news_of_alert(const struct cluster_events *e, const struct event_draft *d)
 {
     const cluster_event *last = events_find_newest(e, is_same_alert, d);
     return (last != NULL && last->fires) != d->event.fires &&
@@ -116,7 +116,7 @@ static bool is_news_of_alert(const struct cluster_events *e, const struct draft 
 }
 
 struct comparison {
-    const struct draft *draft;
+    const struct event_draft *draft;
     uint32_t self;
     int64_t since_ms, until_ms; /* Cluster times. */
 };
@@ -124,7 +124,7 @@ struct comparison {
 static bool is_same_observation(const cluster_event *event, const void *data)
 {
     const struct comparison *c = data;
-    const struct draft *d = c->draft;
+    const struct event_draft *d = c->draft;
     /* A return is recorded at its end, but describes the absence before it. */
     int64_t since_ms =
         event->time_ms - (event->type == EVENT_TYPE(NODE_RETURNED) ? (int64_t)event->duration_ms : 0);
@@ -139,7 +139,7 @@ static bool is_same_observation(const cluster_event *event, const void *data)
 }
 
 /* Two nodes have seen the same thing if their periods overlap. */
-static bool is_news(const struct cluster_events *e, const struct draft *d)
+static bool is_news(const struct cluster_events *e, const struct event_draft *d)
 {
     if (d->event.type == EVENT_TYPE(ALERT))
         return is_news_of_alert(e, d);
@@ -153,7 +153,7 @@ static bool is_news(const struct cluster_events *e, const struct draft *d)
 
 /* ---- recording ---- */
 
-static void record(struct cluster_events *e, struct draft *d)
+static void record(struct cluster_events *e, struct event_draft *d)
 {
     cluster_event event = d->event;
     if (d->event.version == 0) {
@@ -171,7 +171,7 @@ static void record(struct cluster_events *e, struct draft *d)
     event_log_put(&e->log, &event, cluster_time_ms(e->service->cluster));
 }
 
-static bool has_one_witness(const struct draft *d)
+static bool has_one_witness(const struct event_draft *d)
 {
     return d->event.type == EVENT_TYPE(GROUP_REBALANCED) || d->event.type == EVENT_TYPE(NODE_ISOLATED);
 }
@@ -184,7 +184,7 @@ static bool may_record(struct cluster_events *e)
 }
 
 /* Returns true if the draft is no longer needed. */
-static bool advance(struct cluster_events *e, struct draft *d)
+static bool advance(struct cluster_events *e, struct event_draft *d)
 {
     const uint64_t now_ms = events_now_ms(e);
     if (d->event.version == 0 && !has_one_witness(d)) {
@@ -207,7 +207,7 @@ static void on_turn(struct env_timer *timer)
     if (llabs(offset_ms - e->clock_offset_ms) > 2)
         e->clock_offset_ms = offset_ms;
     for (struct list *node = list_first(&e->drafts), *next; node != &e->drafts; node = next) {
-        struct draft *d = LIST_ITEM(node, struct draft, node);
+        struct event_draft *d = LIST_ITEM(node, struct event_draft, node);
         next = node->next;
         if (advance(e, d))
             remove_draft(e, d);
@@ -226,5 +226,5 @@ void drafts_close(struct cluster_events *e)
 {
     env_timer_stop(e->service->env, &e->turn);
     while (!list_empty(&e->drafts))
-        remove_draft(e, LIST_ITEM(list_first(&e->drafts), struct draft, node));
+        remove_draft(e, LIST_ITEM(list_first(&e->drafts), struct event_draft, node));
 }

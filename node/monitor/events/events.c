@@ -24,7 +24,7 @@ void cluster_events_note_alert(struct cluster_events *e, const struct alert_chan
     if (!events_is_witness(e) || !cluster_clock_trusted(e->service->cluster) ||
         (hosts_is_blind(e) && e->minority_since_ms != 0))
         return;
-    struct draft *d = draft_create(e, EVENT_TYPE(ALERT), change->node_id, events_now_ms(e));
+    struct event_draft *d = draft_create(e, EVENT_TYPE(ALERT), change->node_id, events_now_ms(e));
     if (d == NULL)
         return;
     d->event.fires = change->fires;

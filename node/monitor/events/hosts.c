@@ -124,7 +124,7 @@ static void check_sight(struct cluster_events *e)
         e->minority_since_ms = now_ms;
     if (e->has_noted_minority || now_ms - e->minority_since_ms < MINORITY_MS)
         return;
-    struct draft *d = draft_create(e, EVENT_TYPE(NODE_ISOLATED), events_self(e), lost_ms + 1);
+    struct event_draft *d = draft_create(e, EVENT_TYPE(NODE_ISOLATED), events_self(e), lost_ms + 1);
     if (d == NULL)
         return;
     e->has_noted_minority = true;
@@ -154,7 +154,7 @@ static void leave(struct cluster_events *e, struct watched_host *h, unsigned sta
     if (state == HOST_EXITED)
         h->exited_ms = h->left_ms;
     move(e, h, state);
-    struct draft *d = was_away ? NULL : draft_create(e, EVENT_TYPE(NODE_LEFT), h->id, h->left_ms);
+    struct event_draft *d = was_away ? NULL : draft_create(e, EVENT_TYPE(NODE_LEFT), h->id, h->left_ms);
     if (d == NULL)
         return;
     d->event.severity = is_planned ? EVENT_SEVERITY(INFO) : EVENT_SEVERITY(WARNING);
@@ -166,7 +166,7 @@ static void leave(struct cluster_events *e, struct watched_host *h, unsigned sta
 
 static void come_back(struct cluster_events *e, struct watched_host *h)
 {
-    struct draft *d = draft_create(e, EVENT_TYPE(NODE_RETURNED), h->id, h->left_ms);
+    struct event_draft *d = draft_create(e, EVENT_TYPE(NODE_RETURNED), h->id, h->left_ms);
     if (d != NULL) {
         d->event.duration_ms = max_u64(1, d->until_ms - d->since_ms);
         draft_describe(d, "node %" PRIu32 " returned after %s%s", h->id,
@@ -249,14 +249,14 @@ uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_
 
 /* ---- catching up ---- */
 
-struct replica_count {
+struct catch_up_count {
     const struct consensus *consensus;
     uint32_t host_id, replicas, behind;
 };
 
 static void count_replicas(void *data, const struct topic_meta *topic)
 {
-    struct replica_count *c = data;
+    struct catch_up_count *c = data;
     for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
          p++) {
         bool has_replica = false, is_in_sync = false;
@@ -275,7 +275,7 @@ static void check_catch_up(struct cluster_events *e, struct watched_host *h)
 {
     const struct service *s = e->service;
     const uint64_t now_ms = events_now_ms(e);
-    struct replica_count count = {.consensus = s->consensus, .host_id = h->id};
+    struct catch_up_count count = {.consensus = s->consensus, .host_id = h->id};
     if (!sm_is(&h->machine, HOST_CATCHING_UP) || !view_is_loaded(s) || !rpc_peer_is_up(s->rpc, h->id))
         return;
     const uint64_t cost_ms = metadata_partition_count(view_metadata(s)) * CHECK_US_PER_PARTITION / 1000;
@@ -286,7 +286,7 @@ static void check_catch_up(struct cluster_events *e, struct watched_host *h)
     if (count.behind > 0)
         return;
 
-    struct draft *d =
+    struct event_draft *d =
         count.replicas > 0 ? draft_create(e, EVENT_TYPE(REPLICAS_CAUGHT_UP), h->id, h->changed_ms) : NULL;
     if (d != NULL) {
         d->event.count = count.replicas;

@@ -17,7 +17,7 @@ struct host_names {
 };
 
 /* An observation that may become an event. */
-struct draft {
+struct event_draft {
     struct list node;
     /* The observer sets everything but the id, the author, the version and the times. The strings point to
      * the following arrays. The version is 0 until the draft is recorded. */
@@ -93,13 +93,13 @@ struct phrase phrase_of_count(uint64_t count, const char *noun);
 /* ---- drafts.c ---- */
 
 /* Returns a draft that ends now, or NULL if too many wait. It is valid until control returns to the loop. */
-struct draft *draft_create(struct cluster_events *e, Flotilla__Monitor__Event__Type type, uint32_t host_id,
-                           uint64_t since_ms);
+struct event_draft *draft_create(struct cluster_events *e, Flotilla__Monitor__Event__Type type,
+                                 uint32_t host_id, uint64_t since_ms);
 /* Returns the summary of this subject that still accepts observations, or else a new one, or NULL. The
  * summary then includes the period from `since_ms` until now, and stays open for `quiet_ms`. */
-struct draft *draft_extend(struct cluster_events *e, Flotilla__Monitor__Event__Type type, uint32_t host_id,
-                           const char *name, uint64_t since_ms, uint64_t quiet_ms);
-__attribute__((format(printf, 2, 3))) void draft_describe(struct draft *d, const char *format, ...);
+struct event_draft *draft_extend(struct cluster_events *e, Flotilla__Monitor__Event__Type type,
+                                 uint32_t host_id, const char *name, uint64_t since_ms, uint64_t quiet_ms);
+__attribute__((format(printf, 2, 3))) void draft_describe(struct event_draft *d, const char *format, ...);
 /* Returns the newest event of the log for which `matches` returns true, or NULL. */
 const cluster_event *events_find_newest(const struct cluster_events *e,
                                         bool (*matches)(const cluster_event *event, const void *data),

@@ -23,7 +23,7 @@ struct known_leader {
     uint64_t lost_ms;  /* When it ceased to lead, or 0. */
 };
 
-static void describe(struct draft *d)
+static void describe(struct event_draft *d)
 {
     const struct phrase count = phrase_of_count(d->event.count, "partition"),
                         from = phrase_of_hosts(&d->sources), to = phrase_of_hosts(&d->targets),
@@ -54,7 +54,7 @@ static void count_move(struct cluster_events *e, const struct known_leader *old,
 
     /* The last contact with one core precedes that with its host, but a cause must precede its effect. */
     const uint64_t since_ms = old->has_failed ? hosts_left_ms(e, source, old->lost_ms) : old->lost_ms;
-    struct draft *d =
+    struct event_draft *d =
         draft_extend(e, EVENT_TYPE(LEADERS_MOVED), is_failure ? source : 0, "", since_ms, QUIET_MS);
     if (d == NULL)
         return;

@@ -35,8 +35,8 @@ void rebalances_note(void *data, const char *group, size_t members, uint64_t dur
     snprintf(name, sizeof(name), "%s", ++e->rebalances <= NAMED_PER_TICK ? group : "");
     utf8_repair(name);
     const uint64_t quiet_ms = name[0] == '\0' || is_in_storm(e, name) ? QUIET_MS : 0;
-    struct draft *d = draft_extend(e, EVENT_TYPE(GROUP_REBALANCED), 0, name,
-                                   now_ms - min_u64(now_ms, duration_ms), quiet_ms);
+    struct event_draft *d = draft_extend(e, EVENT_TYPE(GROUP_REBALANCED), 0, name,
+                                         now_ms - min_u64(now_ms, duration_ms), quiet_ms);
     if (d == NULL)
         return;
 

@@ -197,7 +197,7 @@ static const struct field event_fields[] = {
     NAMED("ClusterEvent"),
 };
 static const struct field events_result[] = {
-    INTEGER("now_ms", REQUIRED | CLUSTER_TIME, "The cluster's time, in milliseconds since 1970."),
+    INTEGER("now_ms", REQUIRED, "The cluster's time, in milliseconds since 1970."),
     OBJECT("items", REQUIRED | LIST, event_fields, "The events, oldest first."),
     {0},
 };
@@ -234,7 +234,7 @@ static void list_events(struct api_call *call)
             json_array_insert_new(items, 0, event_to_json(entry->event));
     }
     api_respond(call,
-                json_pack("{sI so}", "now_ms", (json_int_t)service_time_ms(call->service), "items", items));
+                json_pack("{sI so}", "now_ms", (json_int_t)service_wall_ms(call->service), "items", items));
 }
 
 /* ---- connections ---- */
