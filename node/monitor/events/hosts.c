@@ -180,7 +180,8 @@ static void come_back(struct cluster_events *e, struct watched_host *h)
 static bool majority_has_outlasted(const struct cluster_events *e, const struct watched_host *silent)
 {
     const uint64_t heartbeat_ms = consensus_usual_silence_ms(e->service->consensus, silent->id) / 3;
-    const uint64_t after_ms = last_contact_ms(e, silent->id) + 3 * heartbeat_ms / 2;
+    const uint64_t after_ms =
+        max_u64(silent->heard_ms, last_contact_ms(e, silent->id)) + 3 * heartbeat_ms / 2;
     const struct watched_host *h;
     size_t count = 0;
     FOR_EACH_HOST (h, e)
@@ -341,9 +342,14 @@ static void on_peer_changed(void *data, uint32_t node_id, bool is_up)
             add_host(e, node_id);
         return;
     }
-    h->heard_ms = is_up ? events_now_ms(e) : max_u64(h->heard_ms, last_contact_ms(e, node_id));
-    if (is_up && is_away(h))
+    if (!is_up) {
+        h->heard_ms = max_u64(h->heard_ms, last_contact_ms(e, node_id));
+    } else if (sm_is(&h->machine, HOST_EXITED)) {
+        h->heard_ms = events_now_ms(e);
         come_back(e, h);
+    } else {
+        check_host(e, h); /* A silence lasts until the host's own connection to this node works too. */
+    }
 }
 
 static void on_peer_silent(void *data, uint32_t node_id)
