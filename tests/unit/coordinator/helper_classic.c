@@ -71,7 +71,13 @@ static const struct engine_topics *topics(void *data)
     return &none;
 }
 
-static const struct classic_effects effects = {replicate, joined, synced, log_event, new_id, wall_ms, topics};
+static const struct classic_effects effects = {.replicate = replicate,
+                                               .joined = joined,
+                                               .synced = synced,
+                                               .log_event = log_event,
+                                               .new_id = new_id,
+                                               .wall_ms = wall_ms,
+                                               .topics = topics};
 
 /* ---- the fixture ---- */
 
