@@ -14,12 +14,13 @@
 #include <inttypes.h>
 
 enum {
-    POLL_MS = 50,       /* The end of a silence has no callback. */
-    STALL_MS = 1500,    /* Without a tick for this long, this node was stalled. */
-    UNHEARD_MS = 700,   /* In addition to the usual silence. */
-    RECOVERY_MS = 2500, /* A node that was blind needs this long to reconnect and to copy the log. */
-    MINORITY_MS = 1500, /* A shorter time without a majority can be the reconnects after a stall. */
-    DOWN_MS = 1000,     /* For a link that has failed without a verdict on its peer. */
+    POLL_MS = 50,        /* The end of a silence has no callback. */
+    STALL_MS = 1500,     /* Without a tick for this long, this node was stalled. */
+    UNHEARD_MS = 700,    /* In addition to the usual silence. */
+    RECOVERY_MS = 2500,  /* A node that was blind needs this long to reconnect and to copy the log. */
+    MINORITY_MS = 1500,  /* A shorter time without a majority can be the reconnects after a stall. */
+    DOWN_MS = 1000,      /* For a link that has failed without a verdict on its peer. */
+    RECONNECT_MS = 1000, /* After a cut, old data can arrive before the host has opened its new connection. */
     CHECK_US_PER_PARTITION = 100,
     CHECKS_PER_WAIT = 20, /* The checks of a long catch-up become rarer, which costs 5% of precision. */
 };
@@ -37,11 +38,12 @@ static const struct sm_type host_type = SM_TYPE("observed host", states, NULL);
 struct watched_host {
     uint32_t id;
     struct state_machine machine;
-    uint64_t heard_ms;   /* The last contact with the process to which the link was last up. */
-    uint64_t left_ms;    /* The last contact before its last absence. */
-    uint64_t exited_ms;  /* Likewise, before its last exit; 0 if there was none. */
-    uint64_t changed_ms; /* When the state began. */
-    uint64_t checked_ms; /* The last check of its catch-up. */
+    uint64_t heard_ms;    /* The last contact with the process to which the link was last up. */
+    uint64_t left_ms;     /* The last contact before its last absence. */
+    uint64_t exited_ms;   /* Likewise, before its last exit; 0 if there was none. */
+    uint64_t returned_ms; /* The end of its last absence, or 0. */
+    uint64_t changed_ms;  /* When the state began. */
+    uint64_t checked_ms;  /* The last check of its catch-up. */
 };
 
 #define FOR_EACH_HOST(h, e) for (size_t cursor = 0; ((h) = id_map_next(&(e)->hosts, &cursor)) != NULL;)
@@ -173,6 +175,7 @@ static void come_back(struct cluster_events *e, struct watched_host *h)
                        phrase_of_duration(d->event.duration_ms).text,
                        sm_is(&h->machine, HOST_EXITED) ? ", with a new process" : "");
     }
+    h->returned_ms = events_now_ms(e);
     move(e, h, HOST_CATCHING_UP);
 }
 
@@ -194,6 +197,8 @@ static bool has_fallen_silent(struct cluster_events *e, const struct watched_hos
     const struct service *s = e->service;
     if (env_sabotaged(s->env, SABOTAGE_EVENT_BLAMES_PEERS))
         return !is_reached(e, h);
+    if (events_now_ms(e) - h->returned_ms < RECONNECT_MS)
+        return false;
     return (rpc_peer_is_silent(s->rpc, h->id) || view_node_is_down(s, h->id, DOWN_MS * NS_PER_MS)) &&
            !hosts_is_blind(e) && majority_has_outlasted(e, h);
 }
