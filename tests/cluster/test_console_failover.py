@@ -186,6 +186,21 @@ def test_buttons():
         tab.shows("All 3 nodes are up")
 
 
+def test_messages_recover():
+    with cluster() as c, console(console_url(c)) as tab:
+        c.tool("topic", "create", "orders", "--partitions", "3", "--replicas", "1")
+        for partition in "012":
+            c.tool("produce", "orders", f"order-{partition}", "--partition", partition)
+        tab.open("")
+        press(tab, 2, "Kill")
+        tab.shows("Node 2 is down")
+        tab.open("topics/orders")
+        tab.shows("The list is incomplete")
+        c.tool("local", "restart", "2", "--dir", c.directory)
+        tab.shows("3 messages")
+        expect(tab.main).not_to_contain_text("The list is incomplete")
+
+
 def test_buttons_with_login():
     with cluster("--secure", "--nodes", "1") as c, console(console_url(c)) as tab:
         tab.open("nodes")
@@ -202,6 +217,6 @@ def test_buttons_with_login():
         assert states(c) == ["running"]
 
 
-for case in sys.argv[2:] or ["buttons", "buttons_with_login", "move", "move_with_login", "proxy"]:
+for case in sys.argv[2:] or ["buttons", "buttons_with_login", "messages_recover", "move", "move_with_login", "proxy"]:
     globals()["test_" + case]()
     print("passed:", case, flush=True)

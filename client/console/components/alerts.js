@@ -2,6 +2,7 @@
 import * as fmt from '../core/format.js';
 import { link, manualLink } from '../core/route.js';
 import { component, html } from '../core/view.js';
+import { explain } from './widgets.js';
 
 const ALERTS_SHOWN = 5;
 
@@ -44,7 +45,7 @@ function row(same, limit) {
         <b>${fmt.sentence(message)}</b>
         ${same.slice(0, limit).map(alert => html`
           <a class="badge info" href=${alert.node ? link('nodes', alert.node) : page(alert)}>${alert.queue || alert.subject}</a>`)}
-        <p class="muted">${fmt.sentence(advice)}</p>
+        <p class="muted">${explain(advice)}</p>
       </div>
       <span class="muted">${fmt.ago(Math.min(...same.map(alert => alert.since_ms)))}</span>
       ${!others.length && target !== location.hash && html`<a class="button" href=${target}>${label}</a>`}

@@ -1,5 +1,5 @@
 // Shows, searches and publishes messages, for topics and queues alike.
-import { change, compact, session } from '../core/api.js';
+import { change, compact, isTemporary, session } from '../core/api.js';
 import { follow } from '../core/events.js';
 import * as fmt from '../core/format.js';
 import { link, route } from '../core/route.js';
@@ -11,6 +11,7 @@ import { errorNote, loading } from './widgets.js';
 
 const SHOWN_BYTES_MAX = 64 * 1024; // A larger value would make the page slow. The user can download it.
 const PAGE_MESSAGES = 25;
+const RECOVERY_POLL_MS = 2000;
 const TAIL_MESSAGES = 200, TAIL_REDRAW_MS = 200;
 const PAGE_REQUESTS_MAX = 20; // A search pauses after this many steps, so that a forgotten tab does not read a whole topic.
 
@@ -180,7 +181,17 @@ const SearchResults = component(props => {
     controller?.abort();
     [messages, selected, skipped, cursor, scanned, controller] = [[], new Set(), new Set(), undefined, 0, new AbortController()];
     warning = undefined;
-    more();
+    const { signal } = controller;
+    more().then(() => (skipped.size > 0 || isTemporary(error)) && restartWhenComplete(signal));
+  }
+
+  /** Replaces a list that a failover has left incomplete, unless the user is selecting from it. */
+  async function restartWhenComplete(signal) {
+    while (!signal.aborted) {
+      await new Promise(resolve => setTimeout(resolve, RECOVERY_POLL_MS));
+      const probe = !document.hidden && await props.step({ limit: 1 }, signal).catch(() => null);
+      if (probe && !probe.skipped?.length && selected.size === 0 && !signal.aborted) restart();
+    }
   }
 
   async function more() {

@@ -53,7 +53,10 @@ export const pageTabs = tabs => html`
       <a href=${link(route.section, route.name, { tab })} aria-current=${tab === (route.query.tab || '') && 'page'}>${title}</a>`)}
   </nav>`;
 
-export const errorNote = error => error && html`<p class="note bad" role="alert">${fmt.sentence(error.message)}</p>`;
+/** Shows a node's text as a sentence, with the commands between backticks as code. */
+export const explain = message => fmt.sentence(message).split('`').map((text, i) => (i % 2 ? html`<code>${text}</code>` : text));
+
+export const errorNote = error => error && html`<p class="note bad" role="alert">${explain(error.message)}</p>`;
 
 export const loading = () => html`<p class="loading">Loading…</p>`;
 

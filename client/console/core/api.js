@@ -24,6 +24,8 @@ export class ApiError extends Error {
   }
 }
 
+export const isTemporary = error => [0, 429, 502, 503, 504].includes(error?.status);
+
 /** A template tag that percent-encodes the values: path`topics/${name}`. */
 export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
 

@@ -1,8 +1,7 @@
 // Reads a stream of server-sent events. An EventSource could neither show the reason for a rejection nor resume after a pause.
-import { ApiError, request } from './api.js';
+import { ApiError, isTemporary, request } from './api.js';
 
 const RETRY_MS = 1000;
-const TEMPORARY = [0, 429, 503, 504];
 
 /** Calls `onEvent` with the fields of each event. */
 async function readEvents(response, onEvent) {
@@ -35,7 +34,7 @@ export async function follow(url, position, { signal, onData, onStatus }) {
         .catch(error => { if (!hasResponded) problem = error; });
     if (signal.aborted) return;
     if (problem) onStatus(problem);
-    if (problem && !TEMPORARY.includes(problem.status)) return;
+    if (problem && !isTemporary(problem)) return;
     if (problem || !hasResponded) await new Promise(resolve => setTimeout(resolve, RETRY_MS));
   }
 }

@@ -1,6 +1,6 @@
 // The continuous backup, and the restores and standbys that use its archive.
 import { ask } from '../components/dialog.js';
-import { dataTable, emptyState, keyFigure, numberCell, pageHeader, whenLoaded } from '../components/widgets.js';
+import { dataTable, emptyState, explain, keyFigure, numberCell, pageHeader, whenLoaded } from '../components/widgets.js';
 import { change } from '../core/api.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
@@ -33,9 +33,6 @@ const STATES = {
   behind: { tone: 'bad', text: 'The backup is behind.', runbook: 'how-to/back-up.md#the-backup-is-behind' },
   conflict: { tone: 'bad', text: 'The backup is in conflict.', runbook: 'how-to/back-up.md#two-clusters-use-one-archive' },
 };
-
-/** Shows a message of the cluster, whose commands are in backticks. */
-const explain = message => fmt.sentence(message).split('`').map((text, i) => (i % 2 ? html`<code>${text}</code>` : text));
 
 /** A note with a link to its section of the manual, and with the buttons that resolve it. */
 const finding = (tone, content, runbook, actions) => html`

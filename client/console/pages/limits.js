@@ -1,5 +1,5 @@
 // The limits on tables and pools. Those that are near come first, and the unused ones appear on request.
-import { dataTable, icon, numberCell, pageHeader, whenLoaded } from '../components/widgets.js';
+import { dataTable, explain, icon, numberCell, pageHeader, whenLoaded } from '../components/widgets.js';
 import * as fmt from '../core/format.js';
 import { resource } from '../core/resource.js';
 import { link, route } from '../core/route.js';
@@ -28,7 +28,7 @@ function cells(row) {
     ${numberCell(row.reached)}
     <td><span class="badge">${row.effect}</span></td>
     <td class="long ${!isNear(row) && 'muted'}">
-      ${row.users_at_share?.length > 0 && html`<b>At their share: ${row.users_at_share.join(', ')}. </b>`}${fmt.sentence(row.remedy)}
+      ${row.users_at_share?.length > 0 && html`<b>At their share: ${row.users_at_share.join(', ')}. </b>`}${explain(row.remedy)}
     </td>`;
 }
 
