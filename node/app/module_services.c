@@ -161,7 +161,9 @@ static void stop_restore(struct node *n)
 
 static int start_monitor(struct module_start *s)
 {
-    s->node->monitoring.monitor = monitor_create(&s->node->monitoring);
+    struct journal_group metadata;
+    journal_get(s->node->journal, METADATA_GROUP_ID, &metadata);
+    s->node->monitoring.monitor = monitor_create(&s->node->monitoring, metadata.term > 1);
     return 0;
 }
 

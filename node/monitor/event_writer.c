@@ -15,6 +15,7 @@
 enum { CHUNK_BYTES = 64 * 1024 }; /* Limit on one read or append, which the event loop parses or encodes. */
 enum { PATCH_WAIT_MS = 10000 };
 enum { LAST_VERSION_MS = 1500 }; /* The last version of an event arrives within this time. */
+enum { CATCH_UP_MS = 2500 }; /* After a stall or an election, the log may lack last versions for this long. */
 enum { REMEMBERED_IDS = 64 * EVENTS_KEPT };
 
 #define STATE_FIRING   "firing"
@@ -34,6 +35,8 @@ struct event_writer {
     bool may_resolve, is_stopped;
     bool is_busy; /* True while a read or an append is in flight. */
     uint64_t term;
+    uint64_t updated_ms;
+    uint64_t disrupted_ms; /* The last stall or election. */
     int64_t next_offset;
     int64_t trusted_offset;  /* 0, except under SABOTAGE_EVENT_REWRITTEN. */
     uint64_t skip_ms;        /* When to skip the hole at next_offset, or 0 if there is none. */
@@ -193,6 +196,8 @@ static void add_final_events(struct event_writer *w, struct batch_builder *batch
 {
     const struct service *s = w->service;
     const int64_t now_ms = cluster_time_ms(s->cluster);
+    if (env_now_ms(s->env) - w->disrupted_ms < CATCH_UP_MS)
+        return;
     if (w->may_resolve && w->ids.count > REMEMBERED_IDS)
         forget_old_ids(w);
     for (size_t i = 0; i < w->log->count && batch_builder_size(batch) < CHUNK_BYTES; i++) {
@@ -295,6 +300,10 @@ static void advance(struct event_writer *w)
                                                                              : partition_start_offset(p));
     if (term != w->term && env_sabotaged(w->service->env, SABOTAGE_EVENT_REWRITTEN))
         w->trusted_offset = partition_high_watermark(p);
+    const uint64_t now_ms = env_now_ms(w->service->env);
+    if (term != w->term || now_ms - w->updated_ms > LAST_VERSION_MS)
+        w->disrupted_ms = now_ms;
+    w->updated_ms = now_ms;
     w->term = term;
     if (!pass_hole(w, p))
         return;

@@ -350,6 +350,25 @@ static void observe_down(struct monitor *m, uint32_t node_id)
     }
 }
 
+/* Only a running node reports its conditions, and only a leader its replicas, so their absence proves nothing
+ * otherwise. */
+static void keep_unknown_alerts(struct monitor *m)
+{
+    for (const struct alert_entry *e = m->alerts.entries; e != NULL; e = e->hh.next) {
+        if (e->holds || e->state != ALERT_FIRING)
+            continue;
+        const struct alert a = e->alert;
+        char key[ALERT_KEY_SIZE];
+        alert_table_key(&(struct alert_condition){"node_down", .node_id = a.node_id}, key);
+        const struct alert_entry *down = alert_table_find(&m->alerts, key);
+        if (a.rule->scope == ALERT_ON_NODE
+                ? down != NULL && down->holds
+                : m->observer.status.leaderless > 0 && strcmp(a.rule->code, "under_replicated") == 0)
+            alert_table_observe(&m->alerts,
+                                &(struct alert_condition){a.rule->code, a.message, .node_id = a.node_id});
+    }
+}
+
 static void evaluate_alerts(struct monitor *m)
 {
     const struct service *s = m->service;
@@ -373,6 +392,7 @@ static void evaluate_alerts(struct monitor *m)
     observe_partitions(m, "under_replicated", under_replicated, "too few replicas in sync");
     observe_partitions(m, "replica_missing", status->on_retired_nodes, "a replica on a removed node");
     observe_partitions(m, "majority_lost", status->without_majority, "no majority without the removed nodes");
+    keep_unknown_alerts(m);
     alert_table_evaluate(&m->alerts, env_now_ms(s->env), cluster_wall_ms(s->cluster));
 }
 
@@ -518,7 +538,7 @@ static void add_damage_metrics(struct monitor *m)
                                  read_corruptions, s->env);
 }
 
-struct monitor *monitor_create(const struct monitoring *monitoring)
+struct monitor *monitor_create(const struct monitoring *monitoring, bool has_existing_data)
 {
     struct service *s = monitoring->service;
     struct monitor *m = memory_zalloc(sizeof(*m));
@@ -528,6 +548,8 @@ struct monitor *monitor_create(const struct monitoring *monitoring)
                                          max_u64(s->config->memory_bytes / MEMORY_PER_SERIES, FEWEST_SERIES));
     m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m, .env = s->env};
     m->events = cluster_events_create(s, confirm_alert, m);
+    if (has_existing_data)
+        cluster_events_note_restart(m->events);
     m->writer = event_writer_create(s, &m->alerts, cluster_events_log(m->events));
     observer_start(&m->observer, monitoring, &m->alerts);
     (void)update_own_report(m);

@@ -19,7 +19,7 @@
 struct event_log;
 
 /* The service's lower layers and its queue router must be set. */
-struct monitor *monitor_create(const struct monitoring *monitoring);
+struct monitor *monitor_create(const struct monitoring *monitoring, bool has_existing_data);
 /* Stops using the lower layers. No query may follow. */
 void monitor_stop(struct monitor *m);
 /* The lower layers must have closed, which completes the monitor's requests. */

@@ -17,8 +17,9 @@ enum {
      * observation is late does not record it at the same time as the next. */
     SLOTS = 4,
     SLOT_MS = 100,
-    SUMMARY_MS = 30000,   /* A summary ends after this time, even if its observations continue. */
-    CLOCK_ERROR_MS = 100, /* Between the cluster times of two nodes. */
+    SUMMARY_MS = 30000,    /* A summary ends after this time, even if its observations continue. */
+    LAST_CHANGE_MS = 1000, /* After the end of a summary. It is below the wait of event_writer.c. */
+    CLOCK_ERROR_MS = 100,  /* Between the cluster times of two nodes. */
     /* A leader that is frozen or cut off learns of its successor up to this much later than the others, even
      * if it is not blind. */
     LATE_MOVE_MS = 2000,
@@ -131,11 +132,16 @@ static bool is_same_observation(const cluster_event *event, const void *data)
     if (event->type != d->event.type || event->author == c->self || since_ms > c->until_ms ||
         event->end_ms < c->since_ms)
         return false;
-    if (event->type != EVENT_TYPE(LEADERS_MOVED) || d->event.node != 0)
+    if (event->type != EVENT_TYPE(LEADERS_MOVED))
         return event->node == d->event.node;
-    /* This node may have missed the failure that has moved the leaders. */
-    return event->severity == EVENT_SEVERITY(INFO) ||
-           (d->sources.count == 1 && event->node == d->sources.ids[0]);
+    if (strcmp(d->name, MOVES_OF_OUTAGE) == 0)
+        return event->severity == EVENT_SEVERITY(WARNING);
+    /* The author of an earlier summary may be the node that stops, which cannot add its own transfers. */
+    if (strcmp(d->name, MOVES_OF_STOP) == 0 && strcmp(event->name, MOVES_OF_STOP) != 0)
+        return false;
+    /* This node may have missed the failure or the stop that has moved the leaders. */
+    return (d->sources.count == 1 && event->node == d->sources.ids[0]) ||
+           (d->event.node == 0 && event->name[0] == '\0' && event->severity == EVENT_SEVERITY(INFO));
 }
 
 /* Two nodes have seen the same thing if their periods overlap. */
@@ -162,10 +168,12 @@ static void record(struct cluster_events *e, struct event_draft *d)
     }
     event.version = ++d->event.version;
     event.author = events_self(e);
-    event.time_ms = cluster_time_at(e, event.type == EVENT_TYPE(NODE_RETURNED) ? d->until_ms : d->since_ms);
+    event.time_ms =
+        cluster_time_at(e, d->since_ms + (event.type == EVENT_TYPE(NODE_RETURNED) ? event.duration_ms : 0));
     event.end_ms = cluster_time_at(e, d->until_ms);
-    event.final_ms = cluster_time_at(e, d->open_until_ms);
-    if (event.node == 0 && d->sources.count == 1)
+    d->final_ms = d->open_until_ms;
+    event.final_ms = cluster_time_at(e, d->final_ms);
+    if (event.node == 0 && d->sources.count == 1 && strcmp(d->name, MOVES_OF_OUTAGE) != 0)
         event.node = d->sources.ids[0];
     d->has_changed = false;
     event_log_put(&e->log, &event, cluster_time_ms(e->service->cluster));
@@ -173,7 +181,8 @@ static void record(struct cluster_events *e, struct event_draft *d)
 
 static bool has_one_witness(const struct event_draft *d)
 {
-    return d->event.type == EVENT_TYPE(GROUP_REBALANCED) || d->event.type == EVENT_TYPE(NODE_ISOLATED);
+    return d->event.type == EVENT_TYPE(GROUP_REBALANCED) || d->event.type == EVENT_TYPE(NODE_ISOLATED) ||
+           (d->event.type == EVENT_TYPE(NODE_RETURNED) && d->event.node == 0);
 }
 
 /* A node that is about to stop could not complete a summary. */
@@ -187,6 +196,9 @@ static bool may_record(struct cluster_events *e)
 static bool advance(struct cluster_events *e, struct event_draft *d)
 {
     const uint64_t now_ms = events_now_ms(e);
+    /* After a stall, __events may have the recorded version, so the changes need a new id. */
+    if (d->has_changed && now_ms > d->final_ms + LAST_CHANGE_MS)
+        d->event.version = 0;
     if (d->event.version == 0 && !has_one_witness(d)) {
         if (!is_news(e, d))
             return true;

@@ -18,6 +18,11 @@ bool events_is_witness(const struct cluster_events *e)
     return core_of_node(events_self(e)) == 0;
 }
 
+void cluster_events_note_restart(struct cluster_events *e)
+{
+    e->has_unreported_start = events_is_witness(e);
+}
+
 void cluster_events_note_alert(struct cluster_events *e, const struct alert_change *change)
 {
     /* The alerts of a node that is cut off describe its own view, and not the cluster. */

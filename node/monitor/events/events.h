@@ -1,12 +1,13 @@
 /* The cluster's log of events: what has happened to nodes, leaders, groups and alerts
  * (docs/decisions/0087-every-node-monitors.md).
  *
- *   hosts.c, leader_moves.c, rebalances.c, the alerts --> drafts.c --> exchange.c --> event_log.c of every
- * node
+ *   hosts.c, leader_moves.c,  -->  drafts.c  -->  exchange.c  -->  event_log.c
+ *   rebalances.c, the alerts                                       of every node
  *
  * The first core of every host is a *witness*: it observes the other hosts and all leaders, and keeps a
- * summary of each observation as a *draft*. The witnesses take turns to record their drafts, and discard one
- * that the log already has. An event therefore has one author and one id, and needs no particular node.
+ * summary of each observation as a *draft*. Each witness waits for a delay that grows with its node id, and
+ * then records the draft, unless the log already has that observation. An event therefore has one author and
+ * one id, and needs no particular node.
  *
  * The monitor owns the instance. All functions run on the event loop. */
 #ifndef MONITOR_EVENTS_EVENTS_H
@@ -37,6 +38,8 @@ void cluster_events_destroy(struct cluster_events *e);
 void cluster_events_tick(struct cluster_events *e);
 const struct event_log *cluster_events_log(const struct cluster_events *e);
 
+/* Reports that this process has started with existing data. */
+void cluster_events_note_restart(struct cluster_events *e);
 /* Reports a change in the table of leaders. `node_id` is 0 if there is no leader. */
 void cluster_events_note_leader(struct cluster_events *e, uint64_t raft_group_id, uint32_t node_id);
 void cluster_events_note_alert(struct cluster_events *e, const struct alert_change *change);

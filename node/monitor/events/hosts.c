@@ -12,6 +12,8 @@
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 enum {
     POLL_MS = 50,        /* The end of a silence has no callback. */
@@ -21,9 +23,13 @@ enum {
     MINORITY_MS = 1500,  /* A shorter time without a majority can be the reconnects after a stall. */
     DOWN_MS = 1000,      /* For a link that has failed without a verdict on its peer. */
     RECONNECT_MS = 1000, /* After a cut, old data can arrive before the host has opened its new connection. */
+    START_MS = 4000,     /* The other nodes have reported this node's return by then, if they can. */
+    START_STEP_MS = 1000, /* Added for each witness with a lower id. */
     CHECK_US_PER_PARTITION = 100,
     CHECKS_PER_WAIT = 20, /* The checks of a long catch-up become rarer, which costs 5% of precision. */
 };
+
+#define ISOLATION_MS (UINT64_C(1) << 40) /* An isolation is not final before it ends. */
 
 enum { HOST_PRESENT, HOST_SILENT, HOST_EXITED, HOST_CATCHING_UP };
 
@@ -96,6 +102,20 @@ bool hosts_is_blind(struct cluster_events *e)
     return events_now_ms(e) < e->blind_until_ms;
 }
 
+static void end_isolation(struct cluster_events *e)
+{
+    struct event_draft *d = e->isolation;
+    if (d == NULL)
+        return;
+    const size_t size = strlen(d->message);
+    e->isolation = NULL;
+    d->until_ms = d->open_until_ms = events_now_ms(e);
+    d->event.duration_ms = d->until_ms - d->since_ms;
+    d->has_changed = true;
+    snprintf(d->message + size, sizeof(d->message) - size, "; it regained a majority after %s",
+             phrase_of_duration(d->event.duration_ms).text);
+}
+
 /* Without a majority, a node still knows what has happened if all the missing processes have exited. */
 static void check_sight(struct cluster_events *e)
 {
@@ -116,20 +136,22 @@ static void check_sight(struct cluster_events *e)
     }
     if (is_majority_with_self(e, reached)) {
         e->minority_since_ms = 0;
-        e->has_noted_minority = false;
+        end_isolation(e);
         return;
     }
 
+    e->minority_until_ms = now_ms;
     if (!is_explained)
         become_blind(e, lost_ms);
     if (e->minority_since_ms == 0 || now_ms - e->ticked_ms > STALL_MS)
         e->minority_since_ms = now_ms;
-    if (e->has_noted_minority || now_ms - e->minority_since_ms < MINORITY_MS)
+    if (e->isolation != NULL || now_ms - e->minority_since_ms < MINORITY_MS)
         return;
     struct event_draft *d = draft_create(e, EVENT_TYPE(NODE_ISOLATED), events_self(e), lost_ms + 1);
     if (d == NULL)
         return;
-    e->has_noted_minority = true;
+    e->isolation = d;
+    d->open_until_ms = now_ms + ISOLATION_MS;
     d->event.severity = EVENT_SEVERITY(WARNING);
     draft_describe(d, "node %" PRIu32 " lost contact with %s, and so with the majority", events_self(e),
                    phrase_of_hosts(&missing).text);
@@ -245,12 +267,53 @@ uint64_t hosts_failure_ms(const struct cluster_events *e, uint32_t node_id, uint
     return has_failed ? contact_ms : 0;
 }
 
+bool hosts_can_attribute(const struct cluster_events *e, uint32_t host_id, uint64_t since_ms)
+{
+    const struct watched_host *h = id_map_find(&e->hosts, host_id);
+    return (h != NULL && h->left_ms >= since_ms) ||
+           max_u64(e->blind_until_ms, e->minority_until_ms) < since_ms;
+}
+
 uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_t failure_ms)
 {
     const struct watched_host *h = id_map_find(&e->hosts, host_id);
     const uint64_t left_ms = h != NULL && h->left_ms >= failure_ms ? h->left_ms : last_contact_ms(e, host_id);
     const uint64_t margin_ms = consensus_usual_silence_ms(e->service->consensus, host_id) / 2;
     return left_ms > failure_ms && left_ms < failure_ms + margin_ms ? left_ms : failure_ms;
+}
+
+/* ---- this node's start ---- */
+
+static bool is_return_of(const cluster_event *event, const void *host_id)
+{
+    return event->type == EVENT_TYPE(NODE_RETURNED) &&
+           (event->node == 0 || event->node == *(const uint32_t *)host_id);
+}
+
+/* If no other node reports this node's return, none has outlasted its absence. The event then also names the
+ * other hosts that have no return in the log. */
+static void check_start(struct cluster_events *e)
+{
+    const struct service *s = e->service;
+    const uint32_t self = events_self(e);
+    const uint64_t now_ms = events_now_ms(e), uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS;
+    if (!view_is_loaded(s) || hosts_is_blind(e))
+        e->loading_ms = now_ms;
+    if (!e->has_unreported_start || now_ms - e->loading_ms < START_MS + hosts_rank(e, 0) * START_STEP_MS)
+        return;
+    e->has_unreported_start = false;
+    const cluster_event *last = events_find_newest(e, is_return_of, &self);
+    if (last != NULL && last->end_ms >= cluster_time_ms(s->cluster) - (int64_t)uptime_ms)
+        return;
+    struct event_draft *d = draft_create(e, EVENT_TYPE(NODE_RETURNED), 0, now_ms - uptime_ms);
+    if (d == NULL)
+        return;
+    const struct watched_host *h;
+    host_names_add(&d->sources, self);
+    FOR_EACH_HOST (h, e)
+        if (h->returned_ms == 0 && events_find_newest(e, is_return_of, &h->id) == NULL)
+            host_names_add(&d->sources, h->id);
+    draft_describe(d, "%s started with existing data", phrase_of_hosts(&d->sources).text);
 }
 
 /* ---- catching up ---- */
@@ -384,7 +447,7 @@ static void on_peer_dead(void *data, uint32_t node_id)
 
 void hosts_start(struct cluster_events *e)
 {
-    e->ticked_ms = events_now_ms(e);
+    e->ticked_ms = e->loading_ms = events_now_ms(e);
     e->observer = (struct rpc_observer){.data = e,
                                         .peer_restarted = on_peer_restarted,
                                         .peer_changed = on_peer_changed,
@@ -400,6 +463,7 @@ void hosts_tick(struct cluster_events *e)
     struct watched_host *h;
     (void)hosts_is_blind(e);
     check_sight(e);
+    check_start(e);
     e->ticked_ms = events_now_ms(e);
     FOR_EACH_HOST (h, e) {
         check_host(e, h);

@@ -7,6 +7,10 @@
 #include "node/monitor/events/events.h"
 #include "node/rpc/rpc.h"
 
+/* The `name` of the transfers before a planned stop, and of the elections that no failed host explains. */
+#define MOVES_OF_STOP   "stop"
+#define MOVES_OF_OUTAGE "outage"
+
 enum { HOSTS_NAMED = 4, PHRASE_SIZE = 64 };
 
 /* The lowest ids of a set of hosts, in order, for a message. */
@@ -26,6 +30,7 @@ struct event_draft {
     uint64_t since_ms, until_ms; /* The period that it describes. */
     uint64_t created_ms;
     uint64_t open_until_ms; /* It accepts further observations until then. */
+    uint64_t final_ms;      /* The open_until_ms of the recorded version. */
     /* If not 0, this node has not followed the cluster since then, and may have seen old changes late. */
     uint64_t blind_since_ms;
     bool has_changed;                   /* Since it was last recorded. */
@@ -59,7 +64,10 @@ struct cluster_events {
     uint64_t ticked_ms;
     uint64_t blind_since_ms, blind_until_ms; /* The last period in which this node was stalled or cut off. */
     uint64_t minority_since_ms;              /* 0 while it reaches a majority. */
-    bool has_noted_minority;
+    uint64_t minority_until_ms;              /* The last tick without a majority. */
+    struct event_draft *isolation;           /* Stays open until the majority returns; or NULL. */
+    bool has_unreported_start;
+    uint64_t loading_ms; /* The last tick at which the metadata or the log may have been incomplete. */
 
     /* leader_moves.c */
     struct id_map leaders; /* By Raft group. */
@@ -127,6 +135,8 @@ unsigned hosts_rank(const struct cluster_events *e, uint32_t last_id);
 /* If the node has failed since `since_ms`, returns the time of the last contact before that, and otherwise 0.
  */
 uint64_t hosts_failure_ms(const struct cluster_events *e, uint32_t node_id, uint64_t since_ms);
+/* Returns true if the host has left since `since_ms`, or this node has followed a majority since then. */
+bool hosts_can_attribute(const struct cluster_events *e, uint32_t host_id, uint64_t since_ms);
 /* Returns the time at which the host left together with a core that failed at `failure_ms`, or else that
  * time. */
 uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_t failure_ms);

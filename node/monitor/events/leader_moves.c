@@ -1,6 +1,6 @@
-/* Sums up the changes of leaders: those after a failure for each host that has failed, and all transfers
- * together. The table of leaders covers the whole cluster, also idle partitions, so any witness sees them
- * all. */
+/* Sums up the changes of leaders: those of each host that fails or stops, the elections after a lost
+ * majority, and all other transfers together. The table of leaders covers the whole cluster, also idle
+ * partitions, so any witness sees them all. */
 #include "node/cluster/metadata/metadata.h"
 #include "node/consensus/consensus.h"
 #include "node/monitor/events/internal.h"
@@ -23,18 +23,40 @@ struct known_leader {
     uint64_t lost_ms;  /* When it ceased to lead, or 0. */
 };
 
+static bool shares_host(const struct host_names *a, const struct host_names *b)
+{
+    for (unsigned i = 0; i < a->count; i++)
+        for (unsigned k = 0; k < b->count; k++)
+            if (a->ids[i] == b->ids[k])
+                return true;
+    return false;
+}
+
 static void describe(struct event_draft *d)
 {
     const struct phrase count = phrase_of_count(d->event.count, "partition"),
                         from = phrase_of_hosts(&d->sources), to = phrase_of_hosts(&d->targets),
                         gap = phrase_of_duration(d->event.duration_ms);
     const char *which = d->event.count == 1 ? "it" : "the longest";
-    if (d->event.node == 0)
+    struct host_names all = d->sources;
+    for (unsigned i = 0; i < d->targets.count; i++)
+        host_names_add(&all, d->targets.ids[i]);
+    all.has_more |= d->targets.has_more;
+    const bool is_transfer = d->event.severity == EVENT_SEVERITY(INFO);
+    const bool overlaps = shares_host(&d->sources, &d->targets);
+    if (is_transfer && overlaps)
+        draft_describe(d, "the leadership of %s was handed over among %s", count.text,
+                       phrase_of_hosts(&all).text);
+    else if (is_transfer)
         draft_describe(d, "the leadership of %s was handed over from %s to %s", count.text, from.text,
                        to.text);
-    else if (d->targets.count == 1 && d->targets.ids[0] == d->event.node)
-        draft_describe(d, "the leadership of %s resumed on %s; %s had no leader for up to %s", count.text,
-                       to.text, which, gap.text);
+    else if (d->event.node == 0)
+        draft_describe(
+            d, "the leadership of %s resumed after a loss of the majority; %s had no leader for up to %s",
+            count.text, which, gap.text);
+    else if (overlaps)
+        draft_describe(d, "the leadership of %s of %s resumed on %s; %s had no leader for up to %s",
+                       count.text, from.text, to.text, which, gap.text);
     else
         draft_describe(d, "the leadership of %s moved from %s to %s; %s had no leader for up to %s",
                        count.text, from.text, to.text, which, gap.text);
@@ -54,8 +76,12 @@ static void count_move(struct cluster_events *e, const struct known_leader *old,
 
     /* The last contact with one core precedes that with its host, but a cause must precede its effect. */
     const uint64_t since_ms = old->has_failed ? hosts_left_ms(e, source, old->lost_ms) : old->lost_ms;
+    const bool is_stop = !is_failure && rpc_peer_status(e->service->rpc, old->node_id).is_stopping;
+    const bool is_outage = is_failure && !hosts_can_attribute(e, source, old->lost_ms);
+    const char *name = is_stop ? MOVES_OF_STOP : is_outage ? MOVES_OF_OUTAGE : "";
     struct event_draft *d =
-        draft_extend(e, EVENT_TYPE(LEADERS_MOVED), is_failure ? source : 0, "", since_ms, QUIET_MS);
+        draft_extend(e, EVENT_TYPE(LEADERS_MOVED), is_stop || (is_failure && !is_outage) ? source : 0, name,
+                     since_ms, QUIET_MS);
     if (d == NULL)
         return;
     d->event.severity = is_failure ? EVENT_SEVERITY(WARNING) : EVENT_SEVERITY(INFO);

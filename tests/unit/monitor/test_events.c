@@ -321,17 +321,135 @@ static void test_poller_gets_only_what_is_new(void **state)
     assert_string_equal(text(json_array_get(newest, 0), "severity"), "info");
 }
 
+static unsigned count_messages(const char *type, const char *part)
+{
+    const json_t *items = events(0, type);
+    unsigned count = 0;
+    for (size_t i = 0; i < json_array_size(items); i++)
+        count += strstr(text(json_array_get(items, i), "message"), part) != NULL;
+    return count;
+}
+
+static void test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_the_survivor(void **state)
+{
+    (void)state;
+    sim_host_freeze(cluster.hosts[1]);
+    sim_host_freeze(cluster.hosts[2]);
+    run_ms(9000);
+    sim_host_thaw(cluster.hosts[1]);
+    sim_host_thaw(cluster.hosts[2]);
+    run_ms(SETTLE_MS);
+    assert_all_agree();
+    assert_null(strstr(story(0), "leaders_moved 1"));
+    assert_int_equal(count_messages("leaders_moved", "had no leader"), 1);
+    assert_int_equal(count_messages("node_isolated", "regained"), 1);
+    assert_in_range(integer(json_array_get(events(0, "node_isolated"), 0), "duration_ms"), 9000, 11000);
+}
+
+static void test_restart_of_all_nodes_is_one_event_and_a_late_node_another(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 3; i++)
+        local_nodes_kill_node(&cluster, i);
+    restart(0);
+    restart(1);
+    run_ms(SETTLE_MS);
+    restart(2);
+    local_nodes_await_cores(&cluster);
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("node_returned", "nodes 1 and 2 started"), 1);
+    assert_int_equal(count_messages("node_returned", "node 3 started"), 1);
+    assert_int_equal(json_array_size(events(0, "node_returned")), 2);
+    assert_null(json_object_get(json_array_get(events(0, "node_returned"), 0), "duration_ms"));
+}
+
+static void test_single_node_reports_only_its_second_start(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&cluster, 1, 1, use_cores);
+    run_ms(SETTLE_MS);
+    assert_string_equal(story(0), "");
+    local_nodes_kill_node(&cluster, 0);
+    restart(0);
+    run_ms(SETTLE_MS);
+    assert_string_equal(story(0), "node_returned 1, ");
+}
+
+static void test_rolling_restart_has_the_transfers_of_each_node(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        local_nodes_stop_node(&cluster, i, true);
+        local_nodes_start_node(&cluster, i);
+        local_nodes_await_cores(&cluster);
+        run_ms(1000);
+    }
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("leaders_moved", "from node 2 to"), 1);
+    assert_int_equal(count_messages("node_returned", ""), 3);
+}
+
+static struct cluster_events *events_of_first_node(void)
+{
+    const struct event_log *log;
+    struct session session;
+    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
+    assert_int_equal(monitor_events(cluster.nodes[0]->monitoring.monitor, &session, &log), 0);
+    return container_of((void *)(uintptr_t)log, struct cluster_events, log);
+}
+
+static void test_final_event_does_not_grow_after_a_stall_of_its_author(void **state)
+{
+    (void)state;
+    struct cluster_events *e = events_of_first_node();
+    for (unsigned i = 1; i <= 2; i++) {
+        draft_describe(draft_extend(e, EVENT_TYPE(GROUP_REBALANCED), 0, "g", events_now_ms(e), 5000),
+                       "version %u", i);
+        if (i == 1)
+            run_ms(1000);
+    }
+    sim_host_freeze(cluster.hosts[0]);
+    run_ms(9000);
+    sim_host_thaw(cluster.hosts[0]);
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("group_rebalanced", "version 1"), 1);
+    assert_int_equal(count_messages("group_rebalanced", "version 2"), 1);
+}
+
+static void test_alert_does_not_resolve_when_a_second_node_dies(void **state)
+{
+    (void)state;
+    local_nodes_kill_node(&cluster, 1);
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("alert", "under_replicated fires"), 1);
+    local_nodes_kill_node(&cluster, 2);
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("alert", "is resolved"), 0);
+    restart(1);
+    restart(2);
+    local_nodes_await_cores(&cluster);
+    run_ms(SETTLE_MS);
+    assert_int_equal(count_messages("alert", "under_replicated is resolved"), 1);
+}
+
+static void test_message_names_no_node_as_both_source_and_target(void **state)
+{
+    (void)state;
+    struct cluster_events *e = events_of_first_node();
+    for (uint32_t i = 0; i < 6; i++)
+        cluster_events_note_leader(e, 1000000 + i / 2, 1 + (i + 1) / 2 % 3);
+    run_ms(1000);
+    assert_int_equal(count_messages("leaders_moved", "handed over among nodes 1, 2 and 3"), 1);
+}
+
 /* ---- floods ---- */
 
 static void test_storm_of_rebalances_is_summarized(void **state)
 {
     enum { STORM = 200, GROUPS = 5000 };
-    const struct event_log *log;
-    struct session session;
     (void)state;
-    session_init_internal(&session, &cluster.nodes[0]->service.sessions);
-    assert_int_equal(monitor_events(cluster.nodes[0]->monitoring.monitor, &session, &log), 0);
-    struct cluster_events *e = container_of((void *)(uintptr_t)log, struct cluster_events, log);
+    struct cluster_events *e = events_of_first_node();
+    const struct event_log *log = &e->log;
     for (unsigned i = 0; i < STORM; i++) {
         rebalances_note(e, "flapping\xff", 3, 10);
         run_ms(100);
@@ -412,6 +530,13 @@ int main(void)
         TEST(test_planned_stop_is_no_warning),
         TEST(test_frozen_core_is_no_departure_of_its_host),
         TEST(test_poller_gets_only_what_is_new),
+        TEST(test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_the_survivor),
+        TEST(test_restart_of_all_nodes_is_one_event_and_a_late_node_another),
+        cmocka_unit_test_teardown(test_single_node_reports_only_its_second_start, tear_down),
+        TEST(test_rolling_restart_has_the_transfers_of_each_node),
+        TEST(test_final_event_does_not_grow_after_a_stall_of_its_author),
+        TEST(test_alert_does_not_resolve_when_a_second_node_dies),
+        TEST(test_message_names_no_node_as_both_source_and_target),
         TEST(test_storm_of_rebalances_is_summarized),
         cmocka_unit_test(test_log_keeps_a_failure_through_floods_in_any_order),
         cmocka_unit_test(test_log_rejects_invalid_events_of_a_peer),
