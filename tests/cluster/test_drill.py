@@ -2,9 +2,12 @@
 """test_drill.py BUILD_DIR [CASE...]: runs `flotilla drill` while a local cluster is broken."""
 import contextlib
 import json
+import os
 import pathlib
+import pty
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -106,10 +109,48 @@ def test_cluster_that_stays_down_is_unverified_and_the_advice_cleans_up():
         assert leftovers(c) == []
 
 
-def test_foreign_record_is_found():
+def test_foreign_record_is_no_fault():
     with cluster() as c, drill(c) as d:
         c.tool("produce", d.topic, "not an order")
-        assert d.end(4)["altered"] > 0
+        assert d.end(0)["altered"] == 0
+
+
+def test_recreated_topic_is_no_loss_and_is_kept():
+    with cluster() as c, drill(c) as d:
+        d.process.send_signal(signal.SIGSTOP)
+        c.tool("topic", "delete", d.topic, "--discard-messages")
+        c.tool("topic", "create", d.topic, "--partitions", "6")
+        d.process.send_signal(signal.SIGCONT)
+        result = d.end(3)
+        assert result["lost"] == 0 and "topic was deleted" in result["reason"], result
+        assert leftovers(c) == [d.topic]
+
+
+def test_hangup_or_lost_output_cleans_up():
+    with cluster() as c:
+        for make_output, hangups in (pty.openpty, 2), (os.pipe, 0):
+            ours, theirs = make_output()
+            with subprocess.Popen(["flotilla", "drill", "--rate", "100"], env=c.environment, stdout=theirs, stderr=theirs,
+                                  preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL)) as process:
+                try:
+                    os.close(theirs)
+                    assert b"Sending" in os.read(ours, 4096)
+                    os.close(ours)
+                    for _ in range(hangups):
+                        process.send_signal(signal.SIGHUP)
+                        time.sleep(0.1)  # Signals that are closer count as one.
+                    assert process.wait(120) in (0, 3)  # 3 if the load has ended before its first record.
+                finally:
+                    process.kill()
+            assert leftovers(c) == []
+
+
+def test_signal_ends_a_drill_that_has_created_nothing():
+    with socket.create_server(("127.0.0.1", 0)) as server, \
+            subprocess.Popen(["flotilla", "drill", "-b", f"127.0.0.1:{server.getsockname()[1]}"]) as process, \
+            server.accept()[0]:
+        process.terminate()
+        assert process.wait(60) == -signal.SIGTERM
 
 
 def test_retention_bounds_the_disk_and_is_no_loss():

@@ -36,6 +36,11 @@ void checker_received(struct checker *c, enum checker_reader reader, unsigned pa
         reads->reordered++;
 }
 
+void checker_altered(struct checker *c, uint64_t number)
+{
+    c->altered += add(c, &c->altered_numbers, number);
+}
+
 bool checker_is_behind(const struct checker *c, enum checker_reader reader, unsigned partition)
 {
     const struct checker_partition *p = &c->partitions[partition];
@@ -107,6 +112,8 @@ static uint64_t check_run(const struct checker_partition *p, uint64_t sequence, 
 
 struct checker_result checker_check(const struct checker *c)
 {
+    if (c->is_topic_deleted)
+        return (struct checker_result){.unverified = c->acknowledged};
     struct checker_result r = {.altered = c->altered};
     for (const struct checker_partition *p = c->partitions; p < c->partitions + c->partition_count; p++) {
         const struct checker_reads *reads = p->reads;
@@ -131,6 +138,7 @@ bool checker_has_fault(const struct checker_result *r)
 
 void checker_close(struct checker *c)
 {
+    ranges_close(&c->altered_numbers);
     for (struct checker_partition *p = c->partitions; p < c->partitions + c->partition_count; p++) {
         ranges_close(&p->acknowledged);
         ranges_close(&p->failed);

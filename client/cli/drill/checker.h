@@ -36,6 +36,8 @@ struct checker {
     unsigned partition_count;
     uint64_t retained; /* Retention keeps at least this many of the newest records of each partition. */
     uint64_t acknowledged, failed, altered;
+    struct ranges altered_numbers;
+    bool is_topic_deleted;      /* What the readers have found or missed then proves nothing. */
     uint64_t received[READERS]; /* Distinct records. */
     bool is_full;               /* A set has so many gaps that the load must end. */
     struct checker_partition partitions[CHECKER_PARTITIONS_MAX];
@@ -56,6 +58,8 @@ struct checker_result {
 /* Records the producer's result for a record. */
 void checker_produced(struct checker *c, unsigned partition, uint64_t sequence, bool is_acknowledged);
 void checker_received(struct checker *c, enum checker_reader reader, unsigned partition, uint64_t sequence);
+/* Counts a record that was not sent like this, once for each `number`, which is unique in the topic. */
+void checker_altered(struct checker *c, uint64_t number);
 /* Returns true if an acknowledged record is newer than all that the reader has received. */
 bool checker_is_behind(const struct checker *c, enum checker_reader reader, unsigned partition);
 bool checker_is_complete(const struct checker *c, enum checker_reader reader);

@@ -189,12 +189,9 @@ static void run_producer(struct drill_thread *self, struct flotilla_client *clie
 
 /* ---- the readers ---- */
 
-/* Returns false unless the record has the header, the partition and the value of one that was sent. */
+/* Returns false if the record lacks the drill's header, and so is that of another producer. */
 static bool identify(const struct drill *d, const struct flotilla_record *r, uint64_t *number)
 {
-    char scratch[SCRATCH_SIZE];
-    const void *key, *value;
-    size_t key_size, value_size;
     const struct flotilla_header *h = r->headers, *end = h + r->header_count;
     while (h < end && (h->key_size != 1 || h->key[0] != NUMBER_HEADER[0]))
         h++;
@@ -202,11 +199,18 @@ static bool identify(const struct drill *d, const struct flotilla_record *r, uin
         return false;
     memcpy(number, h->value, sizeof(*number));
     *number = be64toh(*number);
-    if (*number == MARKER)
-        return true;
-    if (*number >= d->sent || *number % d->plan.partitions != (unsigned)r->partition)
+    return true;
+}
+
+/* Returns true if the record has the partition and the value with which `number` was sent. */
+static bool is_intact(const struct drill *d, const struct flotilla_record *r, uint64_t number)
+{
+    char scratch[SCRATCH_SIZE];
+    const void *key, *value;
+    size_t key_size, value_size;
+    if (number >= d->sent || number % d->plan.partitions != (unsigned)r->partition)
         return false;
-    d->plan.source.message(d->plan.source.data, *number, &key, &key_size, &value, &value_size, scratch,
+    d->plan.source.message(d->plan.source.data, number, &key, &key_size, &value, &value_size, scratch,
                            sizeof(scratch));
     return r->value_size == value_size && (value_size == 0 || memcmp(r->value, value, value_size) == 0);
 }
@@ -216,10 +220,12 @@ static uint64_t receive(struct drill *d, enum checker_reader reader, const struc
 {
     const unsigned partition = (unsigned)record->partition;
     uint64_t number;
+    if (!identify(d, record, &number))
+        return MARKER;
     pthread_mutex_lock(&d->lock);
     const int64_t now_ms = drill_now_ms(d);
-    if (!identify(d, record, &number)) {
-        d->checker.altered++;
+    if (number != MARKER && !is_intact(d, record, number)) {
+        checker_altered(&d->checker, number);
         pthread_mutex_unlock(&d->lock);
         return MARKER;
     }

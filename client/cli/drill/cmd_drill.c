@@ -5,11 +5,13 @@
 #include "client/cli/util/screen.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
 enum {
     TICK_MS = 100,
+    CHECK_TIMEOUT_MS = 2000,
     PLAIN_EVERY_MS = 10000,
     SCALE_EVERY_MS = 3000,
     LIVE_PAUSES = 8,
@@ -24,6 +26,7 @@ struct command {
     struct cli_target target;
     int64_t duration_ms; /* 0 means until an interrupt. */
     char topic[NAME_SIZE], group[NAME_SIZE], queue[NAME_SIZE];
+    struct flotilla_client *client;
     struct drill *drill;
     struct drill_meter meter;
     struct screen screen;
@@ -62,6 +65,17 @@ static void print_line(const struct command *c, int64_t elapsed_ms)
     fflush(stdout);
 }
 
+/* The deletion of the topic stops the queue's worker with an error, and can look like a loss. */
+static void check_topic(struct command *c, bool is_suspect)
+{
+    struct error ignored;
+    pthread_mutex_lock(&c->drill->lock);
+    is_suspect |= c->drill->error.code != 0;
+    pthread_mutex_unlock(&c->drill->lock);
+    if (is_suspect)
+        (void)drill_check_topic(c->drill, c->client, CHECK_TIMEOUT_MS, &ignored);
+}
+
 /* Runs the load until its end, and waits for the verification. */
 static void watch(struct command *c)
 {
@@ -70,8 +84,9 @@ static void watch(struct command *c)
     const int64_t started_ms = drill_now_ms(d);
     for (int64_t line_ms = PLAIN_EVERY_MS; !drill_is_over(d); cli_sleep_ms(TICK_MS)) {
         const int64_t elapsed_ms = drill_now_ms(d) - started_ms;
-        if (interrupt_count() > 0 || (c->duration_ms > 0 && elapsed_ms >= c->duration_ms))
+        if (interrupt_count() > 0 || ferror(stdout) || (c->duration_ms > 0 && elapsed_ms >= c->duration_ms))
             drill_end_load(d);
+        check_topic(c, false);
         if (d->phase == DRILL_LOADING)
             d->members_wanted = members[(size_t)(elapsed_ms / SCALE_EVERY_MS) % CLI_COUNT(members)];
         drill_meter_update(&c->meter, d);
@@ -100,6 +115,7 @@ static int verify(struct command *c)
     fflush(out);
     watch(c);
     drill_stop(d);
+    check_topic(c, drill_verdict(d) != CLI_OK);
     if (d->error.code != 0 && d->checker.acknowledged == 0)
         return cli_failed(c->self, &c->target, d->error.code, d->error.message);
     if (c->target.json) {
@@ -116,38 +132,52 @@ static int verify(struct command *c)
     return drill_verdict(d);
 }
 
-static void clean_up(const struct command *c, struct flotilla_client *client)
+static void clean_up(const struct command *c)
 {
     struct error error;
-    if (drill_undefine(c->drill, client, &error) == 0)
+    if (drill_undefine(c->drill, c->client, &error) == 0)
         return;
     cli_error(c->self, "cannot clean up: %s. Delete what is left with:", error.message);
-    cli_line(stderr, "  flotilla topic delete %s --discard-messages", c->topic);
+    if (!c->drill->checker.is_topic_deleted)
+        cli_line(stderr, "  flotilla topic delete %s --discard-messages", c->topic);
     cli_line(stderr, "  flotilla group delete %s", c->group);
+}
+
+/* A lost terminal can send several hangups, and none of them may cut the cleanup short. */
+static void on_hangup(int signal)
+{
+    (void)signal;
+    if (interrupt_count() == 0)
+        interrupt_note();
 }
 
 /* Returns the exit status. */
 static int run_plan(struct command *c, struct drill_plan *plan)
 {
-    struct flotilla_client *client = cli_connect(c->self, &c->target, NULL);
-    if (client == NULL)
-        return CLI_USAGE;
     plan->bootstrap = cli_bootstrap(&c->target);
     plan->profile = &c->target.profile;
-    c->drill = drill_create(plan);
-    interrupt_catch("the verification and the cleanup", INTERRUPT_RESTARTS_IO);
-
+    /* Until the cluster has responded, there is nothing to clean up, so a signal ends the process. */
     struct error error;
+    const struct flotilla_topics *topics = NULL;
+    int status = flotilla_topic_list(c->client, plan->timeout_ms, &topics, LIBRARY_ERROR(&error));
+    flotilla_result_free(topics);
+    if (status != 0)
+        return cli_failed(c->self, &c->target, status, error.message);
+    interrupt_catch("the verification and the cleanup", INTERRUPT_RESTARTS_IO);
+    struct sigaction hangup;
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* nohup ignores it. */
+        sigaction(SIGHUP, &(struct sigaction){.sa_handler = on_hangup, .sa_flags = SA_RESTART}, NULL);
+
     bool has_topic;
-    int status = drill_define(c->drill, client, &has_topic, &error);
+    c->drill = drill_create(plan);
+    status = drill_define(c->drill, c->client, &has_topic, &error);
     if (status == 0)
         status = drill_start(c->drill, &error);
     status = status == 0 ? verify(c) : cli_failed(c->self, &c->target, status, error.message);
     drill_stop(c->drill);
     if (has_topic)
-        clean_up(c, client);
+        clean_up(c);
     drill_destroy(c->drill);
-    flotilla_client_destroy(client);
     return status;
 }
 
@@ -207,7 +237,12 @@ static int run(const struct cli_command *self, int argc, char **argv)
     snprintf(c.topic, NAME_SIZE, "%s%08" PRIx32, prefix, id);
     snprintf(c.group, NAME_SIZE, "%s%08" PRIx32 ".group", prefix, id);
     snprintf(c.queue, NAME_SIZE, "%s%08" PRIx32 ".queue", prefix, id);
-    return run_plan(&c, &plan);
+    c.client = cli_connect(self, &c.target, NULL);
+    if (c.client == NULL)
+        return CLI_USAGE;
+    status = run_plan(&c, &plan);
+    flotilla_client_destroy(c.client);
+    return status;
 }
 
 const struct cli_command drill_commands[] = {

@@ -7,6 +7,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     /* A generous limit on the log space of one small record in its own batch, with the queue's entries. */
@@ -34,7 +35,24 @@ int64_t drill_now_ms(const struct drill *d)
     return (int64_t)((cli_now_ns() - d->origin_ns) / NS_PER_MS);
 }
 
-int drill_define(const struct drill *d, struct flotilla_client *client, bool *has_topic, struct error *error)
+int drill_check_topic(struct drill *d, struct flotilla_client *client, int timeout_ms, struct error *error)
+{
+    static const uint8_t unknown[sizeof(d->topic_id)];
+    const struct flotilla_topic_info *topic = NULL;
+    int status = flotilla_topic_describe(client, d->plan.topic, timeout_ms, &topic, LIBRARY_ERROR(error));
+    if (status != 0 && status != FLOTILLA_ERR_UNKNOWN_TOPIC)
+        return library_result(error, status);
+    pthread_mutex_lock(&d->lock);
+    if (memcmp(d->topic_id, unknown, sizeof(unknown)) != 0)
+        d->checker.is_topic_deleted = status != 0 || memcmp(d->topic_id, topic->id, sizeof(unknown)) != 0;
+    else if (status == 0)
+        memcpy(d->topic_id, topic->id, sizeof(unknown));
+    pthread_mutex_unlock(&d->lock);
+    flotilla_result_free(topic);
+    return 0;
+}
+
+int drill_define(struct drill *d, struct flotilla_client *client, bool *has_topic, struct error *error)
 {
     const struct drill_plan *plan = &d->plan;
     char retention[24], segment[24];
@@ -55,14 +73,17 @@ int drill_define(const struct drill *d, struct flotilla_client *client, bool *ha
     *has_topic = status == 0;
     if (status == 0)
         status = flotilla_queue_create(client, &queue, plan->timeout_ms, NULL, LIBRARY_ERROR(error));
-    return library_result(error, status);
+    return status == 0 ? drill_check_topic(d, client, plan->timeout_ms, error)
+                       : library_result(error, status);
 }
 
-int drill_undefine(const struct drill *d, struct flotilla_client *client, struct error *error)
+int drill_undefine(struct drill *d, struct flotilla_client *client, struct error *error)
 {
     const struct drill_plan *plan = &d->plan;
+    int status = drill_check_topic(d, client, plan->timeout_ms, error);
     /* The queue is deleted with its topic. */
-    int status = cli_client_call(client, "deleteTopic",
+    if (status == 0 && !d->checker.is_topic_deleted)
+        status = cli_client_call(client, "deleteTopic",
                                  json_pack("{ss sb}", "topic", plan->topic, "discard_messages", true), false,
                                  plan->timeout_ms, NULL, error);
     if (status != 0 && status != FLOTILLA_ERR_UNKNOWN_TOPIC)
@@ -128,7 +149,7 @@ bool drill_is_over(struct drill *d)
     const struct checker *c = &d->checker;
     bool is_over = (checker_is_complete(c, READER_AUDIT) && checker_is_complete(c, READER_TAIL) &&
                     checker_is_complete(c, READER_GROUP) && checker_is_complete(c, READER_QUEUE)) ||
-                   (d->error.code != 0 && c->acknowledged == 0);
+                   (d->error.code != 0 && c->acknowledged == 0) || c->is_topic_deleted;
     pthread_mutex_unlock(&d->lock);
     return is_over || drill_now_ms(d) - d->progress_ms > d->plan.timeout_ms;
 }

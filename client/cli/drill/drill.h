@@ -59,6 +59,7 @@ struct drill_thread {
 struct drill {
     struct drill_plan plan;
     uint64_t origin_ns;
+    uint8_t topic_id[16];            /* All zero while it is unknown. */
     _Atomic enum drill_phase phase;  /* It only advances. */
     _Atomic unsigned members_wanted; /* 1 to DRILL_MEMBERS_MAX. */
     _Atomic unsigned members;        /* Those that have partitions. */
@@ -81,7 +82,7 @@ struct drill {
 
 struct drill *drill_create(const struct drill_plan *plan);
 /* Creates the topic and the queue. Returns 0 or a library error, and sets `has_topic` if that exists. */
-int drill_define(const struct drill *d, struct flotilla_client *client, bool *has_topic, struct error *error);
+int drill_define(struct drill *d, struct flotilla_client *client, bool *has_topic, struct error *error);
 /* Starts the readers, waits for them, and starts the load. Returns 0 or a library error. */
 int drill_start(struct drill *d, struct error *error);
 /* Ends the load, if it is still running, and begins the verification. */
@@ -90,8 +91,12 @@ void drill_end_load(struct drill *d);
 bool drill_is_over(struct drill *d);
 /* Stops all clients, which can take a few seconds. It may be called in any phase, and repeatedly. */
 void drill_stop(struct drill *d);
-/* Deletes the topic, the queue and the group. Returns 0 or a library error. */
-int drill_undefine(const struct drill *d, struct flotilla_client *client, struct error *error);
+/* Sets the checker's `is_topic_deleted` if the topic is gone, or if another one has its name. Returns 0 or a
+ * library error. It may be called in any phase. */
+int drill_check_topic(struct drill *d, struct flotilla_client *client, int timeout_ms, struct error *error);
+/* Deletes the topic and the queue if they are still the drill's, and the group. Returns 0 or a library error.
+ */
+int drill_undefine(struct drill *d, struct flotilla_client *client, struct error *error);
 void drill_destroy(struct drill *d);
 
 /* Returns the time since the drill was created. Any thread may call it. */

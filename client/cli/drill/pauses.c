@@ -7,6 +7,8 @@
 /* Covers the error of mapping the cluster's time, and a client's back-off before it notices a change. */
 enum { SLACK_MS = 150 };
 enum { NOTABLE_MS = 250 };
+/* A pause can exceed its cause by the clients' reaction, and after a failure by a session or a lease. */
+enum { REACTION_MS = 500, DETECTION_MS = 2000, CLIENT_TIMEOUT_MS = 10000 + DETECTION_MS };
 
 bool pause_is_notable(const struct pause *p)
 {
@@ -83,33 +85,62 @@ void pauses_finish(struct pauses *p, int64_t now_ms)
             end_wait(p, flow, i, now_ms, true);
 }
 
-/* Returns how well an event at the time of a pause explains it, or 0 if it is no cause of such a pause. */
-static int relevance(const json_t *event, enum pause_flow flow, const char *group)
+/* In the order of their gravity. */
+enum cause { NO_CAUSE, REBALANCE, HANDOVER, DEPARTURE, FAILOVER, FULL_RESTART, ISOLATION };
+
+static enum cause cause_of(const json_t *event, enum pause_flow flow, const char *group)
 {
     const char *type = cli_member_text(event, "type");
+    if (strcmp(type, "node_isolated") == 0)
+        return ISOLATION;
+    /* The length of an absence is unknown if no node has stayed to see it. */
+    if (strcmp(type, "node_returned") == 0 && cli_member(event, "duration_ms") == NULL)
+        return FULL_RESTART;
     if (strcmp(type, "leaders_moved") == 0)
-        return 3;
-    if (strcmp(type, "node_left") == 0 || strcmp(type, "node_isolated") == 0)
-        return 2;
-    return flow == FLOW_GROUP && strcmp(type, "group_rebalanced") == 0 &&
-           strcmp(cli_member_text(event, "group"), group) == 0;
+        return strcmp(cli_member_text(event, "severity"), "info") == 0 ? HANDOVER : FAILOVER;
+    if (strcmp(type, "node_left") == 0)
+        return DEPARTURE;
+    bool is_ours = flow == FLOW_GROUP && strcmp(cli_member_text(event, "group"), group) == 0;
+    return is_ours && strcmp(type, "group_rebalanced") == 0 ? REBALANCE : NO_CAUSE;
 }
 
-/* Returns the end of the event, or its beginning if it has no duration, in the cluster's time. */
-static int64_t event_end_ms(const json_t *event)
+/* Returns true if the event's time and length fit the pause. `origin_ms` is the drill's start in the
+ * cluster's time. */
+static bool accounts_for(const json_t *event, enum cause cause, const struct pause *pause, int64_t origin_ms)
 {
-    int64_t duration_ms = cli_member_integer(event, "duration_ms");
-    return cli_member_integer(event, "time_ms") + (duration_ms > 0 ? duration_ms : 0);
+    const int64_t duration_ms = json_integer_value(cli_member(event, "duration_ms"));
+    const int64_t start_ms = cli_member_integer(event, "time_ms") - origin_ms,
+                  end_ms = start_ms + duration_ms;
+    if (cause == NO_CAUSE || start_ms - SLACK_MS > pause->end_ms || end_ms + SLACK_MS < pause->start_ms)
+        return false;
+    if (cause <= HANDOVER)
+        return pause->length_ms <= duration_ms + REACTION_MS;
+    /* A failure precedes its pause, but a full restart is recorded only at its end. */
+    if (cause != FULL_RESTART && start_ms > pause->start_ms + DETECTION_MS)
+        return false;
+    if (cause == ISOLATION && duration_ms == 0) /* It has not ended. */
+        return true;
+    /* The majority serves the clients while a minority is isolated. */
+    if (cause == ISOLATION && pause->start_ms > start_ms + DETECTION_MS &&
+        pause->end_ms < end_ms - DETECTION_MS)
+        return false;
+    return pause->end_ms <= end_ms + CLIENT_TIMEOUT_MS;
 }
 
-static bool is_better(const json_t *event, const struct pause *pause, const char *group)
+static void consider(struct pause *pause, const json_t *event, const char *group, int64_t origin_ms)
 {
-    int rank = relevance(event, pause->flow, group), best = relevance(pause->event, pause->flow, group);
-    if (rank != best || rank == 0)
-        return rank > best;
-    /* A summary can grow under its id. Among others of one type, the longest explains the most. */
-    return json_equal(cli_member(event, "id"), cli_member(pause->event, "id")) ||
-           cli_member_integer(event, "duration_ms") > cli_member_integer(pause->event, "duration_ms");
+    /* An event can change under its id, so its new version is judged afresh. */
+    if (json_equal(cli_member(event, "id"), cli_member(pause->event, "id"))) {
+        json_decref(pause->event);
+        pause->event = NULL;
+    }
+    enum cause cause = cause_of(event, pause->flow, group), best = cause_of(pause->event, pause->flow, group);
+    bool is_longer =
+        cli_member_integer(event, "duration_ms") > cli_member_integer(pause->event, "duration_ms");
+    if ((cause > best || (cause == best && is_longer)) && accounts_for(event, cause, pause, origin_ms)) {
+        json_decref(pause->event);
+        pause->event = json_deep_copy(event);
+    }
 }
 
 void pauses_explain(struct pauses *p, const json_t *events, const char *group, int64_t now_ms)
@@ -119,14 +150,8 @@ void pauses_explain(struct pauses *p, const json_t *events, const char *group, i
     size_t i;
     json_array_foreach(cli_member(events, "items"), i, event)
     {
-        int64_t start_ms = cli_member_integer(event, "time_ms") - origin_ms - SLACK_MS;
-        int64_t end_ms = event_end_ms(event) - origin_ms + SLACK_MS;
-        for (struct pause *pause = p->items; pause < p->items + p->count; pause++) {
-            if (start_ms <= pause->end_ms && end_ms >= pause->start_ms && is_better(event, pause, group)) {
-                json_decref(pause->event);
-                pause->event = json_deep_copy(event);
-            }
-        }
+        for (struct pause *pause = p->items; pause < p->items + p->count; pause++)
+            consider(pause, event, group, origin_ms);
     }
     for (i = 0; i < p->count; i++)
         p->items[i].is_looked_up = true;

@@ -47,7 +47,8 @@ void pauses_progress(struct pauses *p, enum pause_flow flow, unsigned partition,
 int64_t pauses_current_ms(const struct pauses *p, enum pause_flow flow, int64_t now_ms);
 /* Ends all waits as unfinished pauses. */
 void pauses_finish(struct pauses *p, int64_t now_ms);
-/* Matches the pauses with a result of listEvents that has arrived at `now_ms`. `group` is the drill's. */
+/* Matches the pauses with a result of listEvents that has arrived at `now_ms`. `group` is the drill's.
+ * A pause gets the gravest event whose kind, time and length can account for it. */
 void pauses_explain(struct pauses *p, const json_t *events, const char *group, int64_t now_ms);
 void pauses_close(struct pauses *p);
 

@@ -180,7 +180,7 @@ void drill_print_counts(const struct drill *d)
     print_count("duplicated", r.duplicated, "in the log more than once");
     print_count("reordered", r.reordered, "");
     if (r.altered > 0)
-        print_count("altered", r.altered, "reads of records that were not sent like this");
+        print_count("altered", r.altered, "not as they were sent");
     if (r.skipped[READER_GROUP] > 0)
         print_count("skipped by group", r.skipped[READER_GROUP], "in the log, but never delivered");
     if (r.skipped[READER_QUEUE] > 0)
@@ -202,6 +202,8 @@ static bool was_overtaken(const struct checker *c)
 
 static const char *why_unverified(const struct drill *d)
 {
+    if (d->checker.is_topic_deleted)
+        return "the topic was deleted during the drill";
     if (d->error.code != 0)
         return d->error.message;
     if (d->checker.acknowledged == 0)

@@ -138,6 +138,23 @@ static void test_retention_neither_causes_nor_hides_a_loss(void **state)
     expect(c, ALL, (struct checker_result){.unverified = 800});
 }
 
+static void test_altered_record_counts_once_for_all_readers(void **state)
+{
+    struct checker *c = begin(0);
+    (void)state;
+    for (unsigned i = 0; i < 2 * READERS; i++)
+        checker_altered(c, i % 2);
+    expect(c, ALL, (struct checker_result){.altered = 2});
+}
+
+static void test_records_of_a_deleted_topic_are_unverified(void **state)
+{
+    struct checker *c = begin(10);
+    (void)state;
+    c->is_topic_deleted = true;
+    expect(c, ALL, (struct checker_result){.unverified = 10});
+}
+
 static void wait_for(struct pauses *p, enum pause_flow flow, unsigned partition, int64_t start_ms,
                      int64_t end_ms)
 {
@@ -180,6 +197,53 @@ static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
     pauses_close(&p);
 }
 
+static void test_pause_gets_the_gravest_event_that_accounts_for_its_length(void **state)
+{
+    /* The pause begins at 0. Each event is read after a rebalance of 7 ms, or else after a failover. */
+    static const struct {
+        int length_ms;
+        bool has_failover;
+        const char *type, *severity;
+        int time_ms, duration_ms;
+        const char *expected;
+    } cases[] = {
+        {60, false, "alert", "warning", 0, 0, "first"},
+        {2400, false, "alert", "warning", 0, 0, NULL},
+        {60, false, "leaders_moved", "info", 0, 5, "second"},
+        {2400, false, "leaders_moved", "info", 0, 5, NULL},
+        {60, true, "leaders_moved", "info", 0, 50, "first"},
+        {10000, false, "leaders_moved", "warning", 0, 30, "second"},
+        {90000, false, "leaders_moved", "warning", 0, 30, NULL},
+        {9000, false, "leaders_moved", "warning", 8000, 30, NULL},
+        {9800, true, "node_isolated", "warning", -50, 0, "second"},
+        {9800, true, "node_isolated", "warning", -50, 9000, "second"},
+        {90000, false, "node_isolated", "warning", -50, 0, "second"},
+        {90000, false, "node_isolated", "warning", -50, 1000, NULL},
+        {60, false, "node_isolated", "warning", -20000, 60000, "first"},
+        {90000, false, "node_returned", "info", 89000, 0, "second"},
+        {4800, false, "node_returned", "info", 4000, 3000, NULL},
+        {4800, false, "node_returned", "info", 6000, 0, NULL},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        struct pauses p = {0};
+        wait_for(&p, FLOW_GROUP, 0, 0, cases[i].length_ms);
+        json_t *events =
+            json_pack("{si s[{ss ss ss ss si si} {ss ss ss si so*}]}", "now_ms", 200000, "items", "id",
+                      "first", "type", cases[i].has_failover ? "leaders_moved" : "group_rebalanced",
+                      "severity", cases[i].has_failover ? "warning" : "info", "group", "ours", "time_ms",
+                      100000, "duration_ms", 7, "id", "second", "type", cases[i].type, "severity",
+                      cases[i].severity, "time_ms", 100000 + cases[i].time_ms, "duration_ms",
+                      cases[i].duration_ms > 0 ? json_integer(cases[i].duration_ms) : NULL);
+        pauses_explain(&p, events, "ours", 100000);
+        json_decref(events);
+        const char *id = json_string_value(json_object_get(p.items[0].event, "id"));
+        if (strcmp(id != NULL ? id : "", cases[i].expected != NULL ? cases[i].expected : "") != 0)
+            fail_msg("case %zu has the event %s", i, id != NULL ? id : "(none)");
+        pauses_close(&p);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +255,9 @@ int main(void)
         cmocka_unit_test(test_queue_has_skipped_a_record_only_once_it_is_empty),
         cmocka_unit_test(test_retention_neither_causes_nor_hides_a_loss),
         cmocka_unit_test(test_pause_gets_only_an_event_of_its_time_and_kind),
+        cmocka_unit_test(test_pause_gets_the_gravest_event_that_accounts_for_its_length),
+        cmocka_unit_test(test_altered_record_counts_once_for_all_readers),
+        cmocka_unit_test(test_records_of_a_deleted_topic_are_unverified),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
