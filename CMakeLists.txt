@@ -1,14 +1,15 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 3.25...4.4) # Packages are built with the tools of Debian 12 (decision 217).
 # The test style/version lists the files that must repeat the version. The packaging scripts read it from the cache.
 set(FLOTILLA_VERSION 1.0.0-rc.1 CACHE INTERNAL "")
 string(REPLACE - ~ FLOTILLA_PACKAGE_VERSION ${FLOTILLA_VERSION}) # dpkg and pkg-config sort 1.2.3~rc.1 before 1.2.3
 string(REGEX REPLACE "-.*" "" numeric_version ${FLOTILLA_VERSION})
 project(flotilla VERSION ${numeric_version} LANGUAGES C CXX)
 
-set(CMAKE_C_STANDARD 11)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
-set(CMAKE_CXX_STANDARD 17) # only for the formats in schema/ whose libraries are written in C++
+set(CMAKE_CXX_STANDARD 23) # only for the formats in schema/ whose libraries are written in C++
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
