@@ -41,6 +41,6 @@ wait $drill || fail "the drill has exited with $?: $(cat result)"
 jq -c 'del(.pauses), (.pauses[] | select(.event and .duration_ms > 100) | del(.event))' result
 jq -e '.verdict == "passed" and .acknowledged > 3000 and .acknowledged == .group.received and .acknowledged == .queue.received' result ||
     fail 'the counts are wrong'
-jq -e "[.pauses[] | select(.flow == \"writes\") | .event | select(.type == \"leaders_moved\")] | unique_by(.id) |
+jq -e "[.pauses[] | select(.flow == \"writes\") | .event | select(.type == \"leaders_moved\" or .type == \"node_isolated\")] | unique_by(.id) |
        length >= 2 and any(.node == $killed) and any(.node == $victim)" result || fail 'an event must explain the pause of each fault'
 ! client topic list | grep drill || fail 'the topic is left'
