@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25...4.4) # Packages are built with the tools of Debian 12 (decision 217).
+cmake_minimum_required(VERSION 3.25...4.4) # The container image is built with the tools of Debian 12 (decision 217).
 # The test style/version lists the files that must repeat the version. The packaging scripts read it from the cache.
 set(FLOTILLA_VERSION 1.0.0-rc.1 CACHE INTERNAL "")
 string(REPLACE - ~ FLOTILLA_PACKAGE_VERSION ${FLOTILLA_VERSION}) # dpkg and pkg-config sort 1.2.3~rc.1 before 1.2.3
@@ -114,6 +114,12 @@ function(optimise_across_files program)
   endif()
 endfunction()
 
+# A compiler that is not the distribution's has a newer runtime library than the hosts on which the packages are installed.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.a OUTPUT_VARIABLE cxx_runtime)
+if(NOT cxx_runtime MATCHES "^/usr/(lib|bin)" AND NOT FLOTILLA_SANITIZE)
+  set(PORTABLE_RUNTIME -static-libstdc++ -static-libgcc)
+endif()
+
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
@@ -205,6 +211,7 @@ target_sources(app PRIVATE ${GENERATED}/frontends.c ${GENERATED}/protocols.c)
 include(client/console/embed.cmake)
 add_executable(flotillad node/app/main.c)
 target_link_libraries(flotillad PRIVATE app console_files)
+target_link_options(flotillad PRIVATE ${PORTABLE_RUNTIME})
 optimise_across_files(flotillad)
 
 file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c client/context/*.c)
@@ -239,7 +246,7 @@ target_link_libraries(cli PUBLIC flotilla_client app PkgConfig::JANSSON PkgConfi
                                  PkgConfig::RDKAFKA PkgConfig::RABBITMQ)
 add_executable(flotilla client/cli/main.c)
 target_link_libraries(flotilla PRIVATE cli)
-target_link_options(flotilla PRIVATE -Wl,--as-needed)
+target_link_options(flotilla PRIVATE -Wl,--as-needed ${PORTABLE_RUNTIME})
 
 # The entry point of the self-contained archive (packaging/dist.sh).
 add_executable(launcher EXCLUDE_FROM_ALL packaging/launcher.c)

@@ -28,7 +28,7 @@ for i in "${!tools[@]}"; do [ -e "${tools[i]}" ] || tools[i]=/usr${tools[i]}; do
 install "${tools[@]}" "$root/usr/bin"
 ln -s bash "$root/usr/bin/sh"
 libraries=$(libraries_of "$build"/flotilla{,d} "${tools[@]}")
-for library in $libraries; do install -D "$library" "$root$library"; done
+for library in $libraries; do install -D "$(packaged_file "$library")" "$root$library"; done
 
 # This system's own bundle may contain private CAs.
 cat /usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"

@@ -28,9 +28,9 @@ add_programs() {
 }
 
 add_libraries() {
-    local libraries packages package license
+    local libraries library packages package license
     libraries=$(libraries_of "$tree"/libexec/*)
-    install $libraries "$tree/lib/"
+    for library in $libraries; do install "$(packaged_file "$library")" "$tree/lib/${library##*/}"; done
     packages=$(packages_of $libraries)
     for package in $packages $(embedded_packages); do add_license "$package"; done
     license=$(libraft_license "$build")

@@ -6,18 +6,24 @@ die() { echo "${0##*/}: $*" >&2; exit 1; }
 
 command -v dpkg-query >/dev/null || die "licenses are found through dpkg, so this needs Debian or a derived system"
 
-# libraries_of PROGRAM...: prints the paths of the loader and of all shared libraries.
+# libraries_of PROGRAM...: prints the paths of the loader and of all shared libraries. It prefers the distribution's.
 libraries_of() {
     local found
-    found=$(ldd "$@")
+    found=$(LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$@")
     [[ $found != *"not found"* ]] || die "a library is missing: $(grep 'not found' <<<"$found")"
     sed -n 's|^\t\(.* => \)\?\(/.*\) (0x.*|\2|p' <<<"$found" | sort -u
+}
+
+# packaged_file PATH: resolves links. Another compiler may have redirected the link of the C++ runtime. The programs then contain
+# their own runtime, and only Debian's libraries need the shared one.
+packaged_file() {
+    if [[ $1 = */libstdc++.so.6 ]]; then dpkg-query --listfiles libstdc++6 | grep -E '/libstdc\+\+\.so\.6\.[0-9.]+$'; else realpath "$1"; fi
 }
 
 # packages_of FILE...: prints the packages that installed the files. dpkg may know a file with or without the /usr prefix.
 packages_of() {
     local path paths owners
-    mapfile -t paths < <(realpath "$@")
+    mapfile -t paths < <(for path in "$@"; do packaged_file "$path"; done)
     owners=$(dpkg-query --search "${paths[@]}" "${paths[@]#/usr}" 2>/dev/null | grep -v '^diversion' || true)
     for path in "${paths[@]}"; do
         grep -qF -e ": $path" -e ": ${path#/usr}" <<<"$owners" || die "$path belongs to no package, so its license is unknown"

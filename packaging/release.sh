@@ -31,14 +31,16 @@ add_chart() {
 
 # The image contains every dependency of the other files, and some tools.
 add_bill_of_materials() {
-    local root=$work/image/root linked tools status package use
+    local root=$work/image/root linked tool status package use
     "$source/docker/root.sh" "$build" "$work/image"
     # shellcheck disable=SC2046
     linked=$(packages_of $(libraries_of "$build"/flotilla{,d}) | cut -d: -f1)
-    tools=$(packages_of "$(cached "$build" CMAKE_C_COMPILER)" "$(cached "$build" CMAKE_CXX_COMPILER)" "$(cached "$build" CMAKE_LINKER)")
     {
-        # shellcheck disable=SC2046,SC2086
-        printf '%s\tbuild\n' $tools libc6-dev linux-libc-dev $(cat "$source/packaging/build-packages.txt")
+        # shellcheck disable=SC2046
+        printf '%s\tbuild\n' libc6-dev linux-libc-dev $(cat "$source/packaging/build-packages.txt")
+        for tool in CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_LINKER CMAKE_COMMAND; do # These need not be Debian's.
+            printf '%s\ttool\n' "$("$(cached "$build" $tool)" --version | sed -n 1p)"
+        done
         for status in "$root"/var/lib/dpkg/status.d/*; do
             package=${status##*/} use="image only"
             ! grep -qxF "$package" <<<"$linked" || use="linked dynamically"

@@ -2,7 +2,8 @@
 """sbom.py VERSION: prints the bill of materials of a release in the format CycloneDX 1.6, dated SOURCE_DATE_EPOCH.
 
 Each line of the standard input names an installed Debian package and, after a tab, how the release uses it. Packages with the
-use "build" are listed as tools, because a build can be repeated only with the same versions."""
+use "build" are listed as tools, because a build can be repeated only with the same versions. A line with the use "tool"
+has the output of a program's --version instead of a package."""
 import json
 import os
 import platform
@@ -57,10 +58,11 @@ def npm_components(package):
 
 
 def bill(version, uses):
-    packages = [debian_component(use, *query(name)) for name, use in uses if use != "build"]
+    packages = [debian_component(use, *query(name)) for name, use in uses if use not in ("build", "tool")]
     scripts = [script for package in packages if package["name"].startswith("libjs-") for script in npm_components(package)]
     components = [libraft(), *packages, *scripts]
     tools = [{"type": "application", "name": name, "version": query(name)[1]} for name, use in uses if use == "build"]
+    tools += [{"type": "application", "name": name, "version": name.split()[-1]} for name, use in uses if use == "tool"]
     product = component("flotilla", version, f"pkg:generic/flotilla@{quote(version)}", type="application", licenses=[{"expression": "Apache-2.0"}])
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(os.environ["SOURCE_DATE_EPOCH"])))
     content = {

@@ -1,6 +1,11 @@
 # The libraries that inject faults define functions that _FORTIFY_SOURCE would redefine, and tests ignore some results.
 add_compile_options(-U_FORTIFY_SOURCE)
 
+# The first python3 on the search path may not be Debian's, so the tests get Debian's PyYAML, which is plain Python, through a link.
+set(PYTHON_PACKAGES ${CMAKE_CURRENT_BINARY_DIR}/python)
+file(MAKE_DIRECTORY ${PYTHON_PACKAGES})
+file(CREATE_LINK /usr/lib/python3/dist-packages/yaml ${PYTHON_PACKAGES}/yaml SYMBOLIC)
+
 # test(NAME [LONG] [HEAVY] [ALONE] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
 #
 # PROGRAM is a target, or the path of a script in this directory. The target needs_NAME, with underscores for slashes, builds it
@@ -31,7 +36,7 @@ function(test name)
   # No test uses the developer's own context or credentials. The tool ignores a variable that is empty.
   set(environment FLOTILLA_CONTEXT=none FLOTILLA_LOCAL_DIR= FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME= FLOTILLA_CERT_FILE=
       FLOTILLA_KEY_FILE= FLOTILLA_USER= FLOTILLA_PASSWORD_FILE= FLOTILLA_TOKEN_FILE= FLOTILLA_MECHANISM=
-      AWS_EC2_METADATA_DISABLED=true)
+      AWS_EC2_METADATA_DISABLED=true PYTHONPATH=${PYTHON_PACKAGES} PYTHONDONTWRITEBYTECODE=1)
   if(test_SIMULATED)
     list(APPEND environment ASAN_OPTIONS=detect_leaks=0:abort_on_error=1)
   endif()

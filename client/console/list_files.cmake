@@ -1,6 +1,6 @@
 # A script for embed.cmake. It writes console_files.c, its dependencies console_files.d, and manual.txt to OUTPUT_DIR.
 # LIBRARIES lists the paths of the JavaScript libraries.
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 3.25...4.4)
 set(console ${CMAKE_CURRENT_LIST_DIR})
 get_filename_component(root ${console}/../.. ABSOLUTE)
 

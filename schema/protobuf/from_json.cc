@@ -97,9 +97,9 @@ uint64_t bits_of(const Field &field, const json_t *json, const Path &path)
     case Field::TYPE_ENUM:
         return static_cast<uint64_t>(enum_of(field, json, path));
     case Field::TYPE_DOUBLE:
-        return bit_cast<uint64_t>(real_of<double>(json, path));
+        return std::bit_cast<uint64_t>(real_of<double>(json, path));
     case Field::TYPE_FLOAT:
-        return bit_cast<uint32_t>(real_of<float>(json, path));
+        return std::bit_cast<uint32_t>(real_of<float>(json, path));
     case Field::TYPE_SINT32:
         return zigzag_encode(integer_of<int32_t>(json, path));
     case Field::TYPE_SINT64:

@@ -238,10 +238,10 @@ class Writer
         case Field::CPPTYPE_UINT64:
             return write_string(integer_text(field, value.bits), path);
         case Field::CPPTYPE_DOUBLE:
-            out += real_text(bit_cast<double>(value.bits));
+            out += real_text(std::bit_cast<double>(value.bits));
             return;
         case Field::CPPTYPE_FLOAT:
-            out += real_text(bit_cast<float>(static_cast<uint32_t>(value.bits)));
+            out += real_text(std::bit_cast<float>(static_cast<uint32_t>(value.bits)));
             return;
         case Field::CPPTYPE_ENUM:
             if (is_null_value(field))

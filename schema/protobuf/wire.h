@@ -5,6 +5,7 @@
 
 #include "proto/bytes.h"
 #include "schema/protobuf/protobuf.h"
+#include <bit>
 #include <cstring>
 #include <optional>
 
@@ -58,15 +59,6 @@ size_t utf8_prefix(std::string_view text);
 std::string to_base64(std::string_view data);
 /* Accepts the standard and the URL-safe alphabet, with or without padding, and ignores white space. */
 std::optional<std::string> from_base64(std::string_view text);
-
-/* Stands in for std::bit_cast of C++20. */
-template <typename To, typename From> To bit_cast(From from)
-{
-    static_assert(sizeof(To) == sizeof(From));
-    To to;
-    std::memcpy(&to, &from, sizeof to);
-    return to;
-}
 
 } // namespace flotilla::protobuf
 

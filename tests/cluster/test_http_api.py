@@ -735,6 +735,7 @@ def check_quotas(c, nodes):
 
 def check_bad_input(c, nodes):
     api = nodes[0]
+    api("PUT", "/queues/browsed", {})
     for method, path, body, status, words in [
         ("POST", "/topics", b"{", 400, "line 1"),
         ("POST", "/topics", b"[]", 400, "JSON object"),
@@ -752,7 +753,7 @@ def check_bad_input(c, nodes):
         ("GET", "/topics?limit=1&limit=2", None, 400, "twice"),
         ("GET", "/queues/a%00b", None, 400, "zero"),
         ("GET", "/queues/%ff", None, 400, "UTF-8"),
-        ("GET", "/queues/q/messages?cursor=x", None, 400, "cursor"),
+        ("GET", "/queues/browsed/messages?cursor=x", None, 400, "cursor"),
         ("GET", "/nothing", None, 404, "/openapi.json"),
         ("PUT", "/topics", None, 405, "Allow"),
     ]:

@@ -1,5 +1,5 @@
 # cmake -DFILE=path -DTREE=directory -P change_file.cmake copies a source file into TREE, with the insertions of changes.cmake.
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 3.25...4.4)
 
 function(insert file pattern addition)
   if(NOT file STREQUAL FILE)
