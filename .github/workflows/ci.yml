@@ -45,6 +45,11 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - &python
+        name: Install the Python of .python-version # The builds of actions/setup-python do not run on Debian 12.
+        run: |
+          micromamba create --yes --quiet --prefix /opt/python --channel conda-forge "python=$(cat .python-version)"
+          ln --symbolic --force /opt/python/bin/python3 /usr/local/bin/python3
       - run: .ci/run
       - &results
         if: failure()
@@ -82,19 +87,25 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: rust:1-bookworm # Some clients need a newer Rust, Go or Node.js than Debian 12 has.
+      image: rust:1.100-bookworm # Debian 12 has older releases of all the languages that the clients use.
       options: --privileged --init --volume /tmp --shm-size 2g
     steps:
       - *checkout
       - *trust
       - *micromamba
+      - *python
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: '1.27'
           cache: false
-      - uses: actions/setup-node@v5
+      - &node
+        uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: ./run test --stage "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
@@ -127,6 +138,7 @@ jobs:
     steps:
       - *checkout
       - *trust
+      - *node
       - id: tag
         name: Compare the tag with the version
         run: |

@@ -2,6 +2,7 @@
 
 An installer is a function without arguments. It returns the installed version, or raises NotInstalled."""
 import fcntl
+import filecmp
 import functools
 import glob
 import json
@@ -48,14 +49,22 @@ def needs(program, package):
         raise NotInstalled("%s is missing: install the package %s" % (program, package))
 
 
+def needs_release(language, oldest):
+    """Raises NotInstalled unless the PATH has Python, Node or Java in the release `oldest`, such as "3.14", or a later one."""
+    program = {"Python": "python3", "Node": "node", "Java": "javac"}[language]
+    found = re.search(r"\d+(\.\d+)*", shell([program, "--version"]))[0] if shutil.which(program) else None
+    if not found or [*map(int, found.split("."))] < [*map(int, oldest.split("."))]:
+        raise NotInstalled("%s %s or later is needed, but %s is %s" % (language, oldest, program, found or "missing"))
+
+
 def pip(package, module, *more, version=None, venv=VENV):
     @exclusive
     def install():
         python = os.path.join(venv, "bin", "python")
         if not os.path.exists(python):
             shell([sys.executable, "-m", "venv", venv])
-        # Another suite may have installed the package without the further ones.
-        if more or subprocess.run([python, "-c", "import " + module], stderr=subprocess.DEVNULL).returncode != 0:
+        # Another suite may have installed the package without the further ones, or in another version.
+        if more or version or subprocess.run([python, "-c", "import " + module], stderr=subprocess.DEVNULL).returncode != 0:
             shell([python, "-m", "pip", "install", "-q", package + "==" + version if version else package, *more])
             shell([python, "-c", "import " + module])  # an older package may not support this Python
         return shell([python, "-c", "from importlib.metadata import version; print(version('%s'))" % package]).strip()
@@ -88,7 +97,7 @@ def go(module, version="latest", directory="go", sources="go"):
             shell(["go", "mod", "init", "compat"], cwd=workdir)
         for path in glob.glob(os.path.join(HERE, sources, "*.go")):
             shutil.copy(path, workdir)
-        if module not in open(os.path.join(workdir, "go.mod")).read():
+        if (module if version == "latest" else module + " " + version) not in open(os.path.join(workdir, "go.mod")).read():
             shell(["go", "get", module + "@" + version], cwd=workdir)
         shell(["go", "mod", "tidy"], cwd=workdir)
         shell(["go", "build", "-o", "compat", "."], cwd=workdir)
@@ -122,10 +131,14 @@ def maven(project, directory, artifact):
     def install():
         needs("java", "default-jdk-headless")
         jars = os.path.join(CACHE, "java", directory)
-        if not os.path.isdir(jars):
+        source, installed = os.path.join(HERE, project), os.path.join(jars, "pom.xml")
+        if not os.path.exists(installed) or not filecmp.cmp(source, installed):
             needs("mvn", "maven")
-            shell(["mvn", "-q", "-B", "-f", os.path.join(HERE, project), "dependency:copy-dependencies",
+            for stale in jars, jars + ".partial":
+                shutil.rmtree(stale, ignore_errors=True)
+            shell(["mvn", "-q", "-B", "-f", source, "dependency:copy-dependencies",
                    "-DincludeScope=runtime", "-DoutputDirectory=" + jars + ".partial"])
+            shutil.copy(source, os.path.join(jars + ".partial", "pom.xml"))
             os.rename(jars + ".partial", jars)
         return re.search("^%s-([0-9].*).jar$" % artifact, "\n".join(os.listdir(jars)), re.M).group(1)
     return install
@@ -137,13 +150,13 @@ def javac(install_jars, sources, jars, classes):
     `sources` holds file patterns with spaces between them."""
     @exclusive
     def compile_changed():
-        # Another test may be running these classes, so they are rewritten only if a source has changed.
+        # Another test may be running these classes, so they are rewritten only if a source or the jars have changed.
         paths = [path for pattern in sources.split() for path in glob.glob(os.path.join(HERE, pattern))]
-        directory = os.path.join(CACHE, "java", classes)
+        directory, libraries = os.path.join(CACHE, "java", classes), os.path.join(CACHE, "java", jars)
         stamp = os.path.join(directory, "compiled-" + re.sub(r"\W", "_", sources))
-        if not os.path.exists(stamp) or any(os.path.getmtime(path) > os.path.getmtime(stamp) for path in paths):
+        if not os.path.exists(stamp) or any(os.path.getmtime(path) > os.path.getmtime(stamp) for path in [*paths, libraries]):
             needs("javac", "default-jdk-headless")
-            shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"), "-d", directory, *paths])
+            shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(libraries, "*"), "-d", directory, *paths])
             open(stamp, "w").close()
 
     def install():
