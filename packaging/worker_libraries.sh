@@ -5,7 +5,7 @@
 set -euo pipefail
 source=$(realpath "$(dirname "$0")/..")
 tools=${FLOTILLA_LIBRARY_TOOLS:-$source/build/library-tools}
-flit=flit_core==3.12.0
+flit=flit_core==4.2.0
 
 manifest() { node --print "const manifest = require(process.argv[1]); $1" "$source/client/typescript/package.json"; }
 

@@ -20,6 +20,9 @@ import sys
 import tempfile
 import time
 
+sys.dont_write_bytecode = True
+from install import NotInstalled, needs_release
+
 TUTORIALS = pathlib.Path(__file__).resolve().parents[2] / "docs" / "tutorials"
 FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)(?: -->)?\n")
 DOWNLOADS = re.compile(r"python3 -m venv |\S*pip install |mvn |npm ")
@@ -144,6 +147,11 @@ def main():
         print("the tutorial works")
         return 0
 
+    try:
+        needs_release(*re.search(r"(Python|Node|Java) ([\d.]+) or later", page.read_text()).groups())
+    except NotInstalled as reason:
+        print("skipped:", reason)
+        return 77
     isolate = ["unshare", "--net"] + (["--map-root-user"] if os.getuid() != 0 else [])
     if subprocess.run(isolate + ["true"]).returncode != 0:
         print("namespaces are not permitted here")

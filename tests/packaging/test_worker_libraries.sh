@@ -4,6 +4,8 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 command -v npm >/dev/null || skip "npm is not installed"
+python3 -c 'import sys; sys.exit(sys.version_info < (3, 14))' || skip "Python 3.14 or later is needed"
+node -e 'process.exit(+(parseInt(process.versions.node) < 26))' || skip "Node 26 or later is needed"
 git -C "$source" rev-parse HEAD >/dev/null 2>&1 || skip "a release needs a Git checkout"
 PATH=$(realpath "$1"):$PATH work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -25,7 +27,7 @@ for package in "first/flotilla-$python_version"{.tar.gz,-py3-none-any.whl}; do
 done
 
 echo '{}' >package.json
-quietly npm install --ignore-scripts "./first/flotilla-$version-npm.tgz" typescript@5 @types/node@20 jest@29 vitest@2
+quietly npm install --ignore-scripts "./first/flotilla-$version-npm.tgz" typescript@7 @types/node@26 jest@30 vitest@5
 [ -s node_modules/flotilla/LICENSE ] || fail "the npm package has no license"
 echo 'queues: {echo: {}}' >flotilla.yaml
 
@@ -60,7 +62,7 @@ write_test node.mts 'import { test } from "node:test";'
 write_test node.cts 'import { test } from "node:test";'
 write_test jest.cts 'declare function test(name: string, body: () => Promise<void>): void;'
 write_test vitest.test.ts 'import { test } from "vitest";'
-quietly npx tsc --strict --module nodenext --target es2022 --skipLibCheck node.mts node.cts jest.cts
+quietly npx tsc --strict --module nodenext --types node --skipLibCheck node.mts node.cts jest.cts
 quietly node --test node.mjs node.cjs
 quietly npx jest --testTimeout 60000 --testRegex 'jest\.cjs$'
 quietly npx vitest run --testTimeout 60000

@@ -119,11 +119,12 @@ export class Client implements Sender {
     let signalCount = 0;
     const onSignal = () => (++signalCount === 1 ? draining.abort() : expire());
 
-    const cancellations = [onAbort(signal, () => draining.abort())];
-    onAbort(draining.signal, () => cancellations.push(after(graceMs, expire)));
+    using cleanup = new DisposableStack();
+    cleanup.defer(onAbort(signal, () => draining.abort()));
+    onAbort(draining.signal, () => cleanup.defer(after(graceMs, expire)));
     for (const name of signal ? [] : STOP_SIGNALS) {
       process.on(name, onSignal);
-      cancellations.push(() => process.off(name, onSignal));
+      cleanup.defer(() => process.off(name, onSignal));
     }
 
     // If one worker cannot start, the others stop too.
@@ -131,7 +132,6 @@ export class Client implements Sender {
     const results = await Promise.allSettled(
       this.#workers.map((worker) => worker.run(shutdown).finally(() => draining.abort())),
     );
-    for (const cancel of cancellations) cancel();
     this.#draining = undefined;
     if (signalCount > 0) this.#exitDespiteHandlers();
     for (const result of results) if (result.status === "rejected") throw result.reason;

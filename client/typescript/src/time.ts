@@ -41,14 +41,13 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefine
 }
 
 export function sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
-  let cancel: () => void;
-  const elapsed = new Promise<void>((resolve) => (cancel = after(delayMs, resolve)));
-  return abortable(elapsed, signal).finally(() => cancel());
+  const { promise, resolve } = Promise.withResolvers<void>();
+  return abortable(promise, signal).finally(after(delayMs, resolve));
 }
 
 /**
- * Runs a task with a signal that fires with `parent`, or with `reason()` after the time. `AbortSignal.any` is
- * not used because Node 20 leaks memory for each signal that is derived from a long-lived one.
+ * Runs a task with a signal that fires with `parent`, or with `reason()` after the time. The task must
+ * remove its listeners, because a signal that has one stays in memory until `parent` fires.
  */
 export async function withTimeout<T>(
   limit: { timeoutMs: number; reason: () => Error; parent?: AbortSignal },
@@ -56,13 +55,12 @@ export async function withTimeout<T>(
 ): Promise<T> {
   const controller = new AbortController();
   const cancelTimer = after(limit.timeoutMs, () => controller.abort(limit.reason()));
-  const cancelListener = onAbort(limit.parent, (reason) => controller.abort(reason));
+  const signal = limit.parent ? AbortSignal.any([limit.parent, controller.signal]) : controller.signal;
   try {
-    controller.signal.throwIfAborted();
-    return await abortable(task(controller.signal), controller.signal);
+    signal.throwIfAborted();
+    return await abortable(task(signal), signal);
   } finally {
     cancelTimer();
-    cancelListener();
   }
 }
 

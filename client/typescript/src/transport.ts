@@ -3,7 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { type ClientOptions, configuredUrls, Credentials } from "./config.js";
 import { FlotillaError } from "./errors.js";
 import { type Call, Http } from "./http.js";
-import { after, onAbort, positive, sharedController, sleep, withTimeout } from "./time.js";
+import { after, positive, sleep, withTimeout } from "./time.js";
 
 /** The longest wait that the API allows in a long poll. */
 export const POLL_MS = 10_000;
@@ -23,7 +23,7 @@ const TRANSIENT_STATUSES = new Set([408, 429, 502, 503, 504]);
 
 /** One node, and the requests that wait for it. */
 class Endpoint {
-  #abandoned = sharedController();
+  #abandoned = new AbortController();
   #overdue = 0;
   #isWatching = false;
 
@@ -35,23 +35,17 @@ class Endpoint {
 
   /** Runs a request, with a signal that also fires if the node fails a probe. */
   async watch<T>(parent: AbortSignal, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const controller = new AbortController();
-    const abort = (reason: unknown) => controller.abort(reason);
     let isOverdue = false;
-    const cancellations = [
-      onAbort(parent, abort),
-      onAbort(this.#abandoned.signal, abort),
-      after(PROBE_INTERVAL_MS, () => {
-        isOverdue = true;
-        this.#overdue++;
-        if (!this.#isWatching) void this.#probeWhileOverdue();
-      }),
-    ];
+    const cancelTimer = after(PROBE_INTERVAL_MS, () => {
+      isOverdue = true;
+      this.#overdue++;
+      if (!this.#isWatching) void this.#probeWhileOverdue();
+    });
     try {
-      return await request(controller.signal);
+      return await request(AbortSignal.any([parent, this.#abandoned.signal]));
     } finally {
       if (isOverdue) this.#overdue--;
-      for (const cancel of cancellations) cancel();
+      cancelTimer();
     }
   }
 
@@ -61,7 +55,7 @@ class Endpoint {
     while (this.#overdue > 0) {
       if (!(await this.probe())) {
         this.#abandoned.abort(new FlotillaError("unreachable", `${this.url} is not responding or not ready`));
-        this.#abandoned = sharedController();
+        this.#abandoned = new AbortController();
       }
       await pause(PROBE_INTERVAL_MS, undefined, { ref: false });
     }
@@ -74,7 +68,7 @@ export class Transport {
   readonly #configured: readonly string[];
   readonly #vhostQuery: string;
   readonly #deadlineMs: number;
-  readonly #closed = sharedController();
+  readonly #closed = new AbortController();
   #urls: readonly string[];
   #current: Endpoint;
   #discoverAtMs = 0;
@@ -100,7 +94,7 @@ export class Transport {
   }
 
   /** Makes a call once, on the current node. */
-  attempt<T>(call: Call, parent = this.#closed.signal): Promise<T> {
+  attempt<T>(call: Call, parent: AbortSignal = this.#closed.signal): Promise<T> {
     const endpoint = this.#current;
     if (performance.now() >= this.#discoverAtMs) {
       this.#discoverAtMs = performance.now() + DISCOVERY_INTERVAL_MS;

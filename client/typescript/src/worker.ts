@@ -183,7 +183,7 @@ export class Worker {
     const reason = () =>
       new FlotillaError("time_limit", `the job has exceeded its time limit of ${timeoutMs} ms`);
     return withTimeout({ timeoutMs, reason, parent: expired }, async (signal) => {
-      onAbort(signal, (reason) => cancellation.abort(reason));
+      const cancelListener = onAbort(signal, (reason) => cancellation.abort(reason));
       this.activeHandlers++;
       try {
         const value = await this.handler(job);
@@ -193,6 +193,7 @@ export class Worker {
         return value;
       } finally {
         this.activeHandlers--;
+        cancelListener();
       }
     });
   }

@@ -8,10 +8,9 @@ import json
 import pathlib
 import shutil
 import subprocess
-import sys
 import tomllib
 
-from install import CACHE, TREE, needs, shell
+from install import CACHE, TREE, needs, needs_release, shell
 from secure import check
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -46,10 +45,12 @@ def project(name, sources, driver, install):
 
 def python(with_tools=False):
     """Returns the driver's command. The tools have a project of their own, so they cannot hide a missing dependency."""
+    manifest = tomllib.loads((PYTHON_SOURCES / "pyproject.toml").read_text())
+    needs_release("Python", manifest["project"]["requires-python"].removeprefix(">="))
+
     def install(directory, sources):
-        manifest = tomllib.loads((sources / "pyproject.toml").read_text())
         pip = [str(directory / "venv/bin/python"), "-m", "pip", "--quiet", "--disable-pip-version-check"]
-        shell([sys.executable, "-m", "venv", str(directory / "venv")])
+        shell(["python3", "-m", "venv", str(directory / "venv")])
         shell([*pip, "install", "--no-compile", *manifest["build-system"]["requires"], *manifest["project"]["dependencies"],
                *(["mypy", "pytest"] if with_tools else [])])
         must([*pip, "wheel", "--no-build-isolation", "--no-deps", "--wheel-dir", sources / "dist", sources], directory)
@@ -60,15 +61,18 @@ def python(with_tools=False):
 
 
 def typescript():
+    manifest = json.loads((TYPESCRIPT_SOURCES / "package.json").read_text())
+    needs_release("Node", manifest["engines"]["node"].removeprefix(">="))
+
     def install(directory, sources):
         needs("npm", "npm")
         npm_install = ["npm", "install", "--no-audit", "--no-fund", "--prefer-offline"]
-        tools = json.loads((sources / "package.json").read_text())["devDependencies"]
+        tools = manifest["devDependencies"]
         (directory / "package.json").write_text('{"private": true, "type": "module"}')
         shell([*npm_install, "--ignore-scripts"], cwd=sources)
         shell([*npm_install, *("%s@%s" % (name, tools[name]) for name in ("typescript", "@types/node"))], cwd=directory)
         must(["npm", "pack"], sources)
         must([*npm_install, *sources.glob("*.tgz")], directory)
-        must(["npx", "tsc", "--strict", "--module", "nodenext", "--target", "es2022", "--types", "node", "driver.ts"], directory)
+        must(["npx", "tsc", "--strict", "--module", "nodenext", "--noEmit", "--types", "node", "driver.ts"], directory)
 
-    return ["node", str(project("typescript", TYPESCRIPT_SOURCES, HERE / "driver.ts", install) / "driver.js")]
+    return ["node", str(project("typescript", TYPESCRIPT_SOURCES, HERE / "driver.ts", install) / "driver.ts")]

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
+import { queryObjects } from "node:v8";
 import { Client } from "flotilla";
 import { startFlotilla } from "flotilla/testing";
 
@@ -88,4 +89,12 @@ test("the token function runs again only after a 401", async (t) => {
   t.after(() => client.close().then(() => server.close()));
   for (let i = 0; i < 3; i++) await client.publish("orders", "");
   assert.equal(calls, 2);
+});
+
+test("a running worker keeps no signal of a finished job", async (t) => {
+  const { client } = await start(t);
+  void client.worker("jobs", { concurrency: 10 }, () => "done").run();
+  await Promise.all(Array.from({ length: 300 }, () => client.request("jobs", "")));
+  const count = queryObjects(AbortSignal, { format: "count" }); // It collects the garbage first.
+  assert.ok(count < 150, `${count} signals are alive`);
 });

@@ -8,7 +8,7 @@ import signal
 import threading
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 
 from ._core import Core
 from ._errors import Duration, milliseconds, seconds
@@ -18,15 +18,13 @@ from ._settings import Options, Settings
 from ._threads import LoopThread
 from ._worker import Registration, WorkerGroup
 
-Handler = TypeVar("Handler", bound=Callable[[Job], object] | Callable[[AsyncJob], object])
-
 DEFAULT_GRACE = 25
 MAX_LEASE_MS = 12 * 3600 * 1000
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGBREAK") if hasattr(signal, name)]
 # Python handles signals on the main thread, but a signal does not wake that thread on every system.
 SIGNAL_POLL_INTERVAL = 0.2
 
-_clients: weakref.WeakSet["BaseClient"] = weakref.WeakSet()
+_clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
 _replaced_handlers: dict[int, Any] = {}  # By signal, while `run` is active.
 _forking = threading.local()
 
@@ -45,7 +43,7 @@ class BaseClient(BaseSender):
         self._lock = threading.Lock()
         _clients.add(self)
 
-    def worker(
+    def worker[Handler: Callable[[Job], object] | Callable[[AsyncJob], object]](
         self, queue: str, *, concurrency: int = 1, timeout: Duration = 300, lease: Duration | None = None
     ) -> Callable[[Handler], Handler]:
         """Returns a decorator that makes a function the handler of a queue's jobs.

@@ -7,7 +7,6 @@ import random
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from time import monotonic
-from typing import TypeVar
 
 import httpx
 
@@ -15,7 +14,6 @@ from ._errors import ApiError, Error, Unavailable
 from ._message import Json
 from ._settings import Settings
 
-T = TypeVar("T")
 log = logging.getLogger("flotilla")
 
 # All in seconds.
@@ -88,7 +86,7 @@ class Cluster:
     async def call(self, call: Call, deadline: float | None = None) -> Json:
         return await self.retry(call.subject, lambda: self.attempt(call), deadline)
 
-    async def retry(
+    async def retry[T](
         self, subject: str, attempt: Callable[[], Awaitable[T]], deadline: float | None = None
     ) -> T:
         """Repeats `attempt` after transient failures, for `deadline` seconds. It must be idempotent."""
@@ -199,7 +197,7 @@ class Cluster:
         try:
             async with asyncio.timeout(PROBE_TIMEOUT):
                 endpoints = await self._exchange(node, Call("the nodes' addresses", "/v1/endpoints"))
-        except (httpx.TransportError, OSError):  # TimeoutError is an OSError.
+        except httpx.TransportError, OSError:  # TimeoutError is an OSError.
             return False
         except Error:  # A rejection also proves that the node runs.
             return True

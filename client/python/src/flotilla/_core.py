@@ -10,7 +10,7 @@ import os
 from collections.abc import Coroutine
 from concurrent.futures import Future
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from ._batcher import Batcher
@@ -19,8 +19,6 @@ from ._errors import RequestFailed, RequestTimeout, Unavailable
 from ._message import Json, Message, serialize
 from ._settings import Settings
 from ._threads import LoopThread
-
-T = TypeVar("T")
 
 LONG_POLL_MS = 9000  # Below the API's limit of 10 s.
 DEFAULT_RESULT_TTL = 3600
@@ -40,7 +38,7 @@ class Core:
         self._thread = LoopThread("flotilla")
         self.loop = self._thread.loop
 
-    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+    def submit[T](self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
     def close(self) -> Future[None]:

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-Duration = float | timedelta
+type Duration = float | timedelta
 """A number is in seconds."""
 
 

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 
 MAX_ID_LENGTH = 255
 

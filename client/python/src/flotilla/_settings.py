@@ -13,7 +13,7 @@ from ._errors import Duration, Error, seconds
 DEFAULT_URL = "http://127.0.0.1:9392"  # That of `flotilla dev`.
 MAX_DEADLINE = 300  # A queue remembers an idempotency key for this long, so a later retry could duplicate.
 
-File = str | os.PathLike[str]
+type File = str | os.PathLike[str]
 
 
 class Options(TypedDict, total=False):
