@@ -8,7 +8,7 @@ before_isolation() {
     command -v npm >/dev/null || skip "npm is not installed"
     quietly "$source/packaging/worker_libraries.sh"
     [ -x "$source/build/cyclonedx/bin/pip" ] || quietly python3 -m venv "$source/build/cyclonedx"
-    quietly "$source/build/cyclonedx/bin/pip" install --no-compile 'cyclonedx-python-lib[json-validation]==11.12.0'
+    quietly "$source/build/cyclonedx/bin/pip" install --no-compile 'cyclonedx-python-lib[json-validation]==11.14.0'
 }
 . "$(dirname "$0")/podman.sh"
 version=$(flotilla --version | cut -d' ' -f2)
