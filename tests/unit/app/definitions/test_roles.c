@@ -126,7 +126,7 @@ static const char viewer_operations[] =
     " getDecommission getPlacement getBackup listRestorePoints getVerification getBalance getMoves"
     " getFlows listNodes getHistory listAlerts listLimits getTopicHistory getQueueHistory getGroupHistory"
     " getResult getTrace listOperations getOperation listRedrives getRedrive getClone getRestore"
-    " getNodeMetrics listLosses getLoss listRoutes listEvents ";
+    " getNodeMetrics listLosses getLoss listRoutes listEvents getClusterMap ";
 static const char operator_operations[] =
     " createTopic alterTopic putQueue alterQueue putExchange forceAbortTransaction getSchemaSettings"
     " alterSchemaSettings applyDefinitions listUsers getUser listAccessKeys listAcls explainAccess"
