@@ -153,7 +153,7 @@ def test_cookie():
 def provider(lifetime_s):
     venv = os.path.join(CACHE, "venv-oidc")
     try:
-        pip("oidc-provider-mock", "oidc_provider_mock", "authlib==1.6.5", version="0.3.4", venv=venv)()
+        pip("oidc-provider-mock", "oidc_provider_mock", "authlib==1.9.12", version="0.4.8", venv=venv)()  # It fails with a later Authlib.
     except NotInstalled as reason:
         print("skipped:", reason)
         sys.exit(77)
@@ -201,7 +201,7 @@ def test_oidc():
             c.tool("acl", "grant", f"Role:group-{999:040}", "--topic", "orders", "--operation", "describe")
             first.page.context.route(lambda address: "127.0.0.1" not in address and "localhost" not in address, lambda route: route.abort())
             tab = another_tab(first, url)  # Unlike the first one, it may leave the console.
-            sign_on(tab, "ada", "Deny")
+            sign_on(tab, "ada", "Deny access")
             tab.shows("access_denied")
 
             # An attacker's code must not log the victim in, with either's state, while the victim's own login is open.

@@ -18,7 +18,7 @@ CACHE = os.path.join(TREE, "build", "compat")
 VENV = os.path.join(CACHE, "venv")
 PYTHON = os.path.join(VENV, "bin", "python")
 NODE_MODULES = os.path.join(CACHE, "js", "node_modules")
-ZIPKIN_VERSION = "3.4.4"
+ZIPKIN_VERSION = "3.6.1"
 ZIPKIN = os.path.join(CACHE, "java", "zipkin", "zipkin-server-%s-exec.jar" % ZIPKIN_VERSION)
 
 

@@ -7,6 +7,6 @@
   <dependencies>
     <!-- PerfTest comes first, so that Maven selects its version of the logging library. -->
     <dependency><groupId>com.rabbitmq</groupId><artifactId>perf-test</artifactId><version>2.22.1</version></dependency>
-    <dependency><groupId>com.rabbitmq</groupId><artifactId>amqp-client</artifactId><version>5.28.0</version></dependency>
+    <dependency><groupId>com.rabbitmq</groupId><artifactId>amqp-client</artifactId><version>5.39.0</version></dependency>
   </dependencies>
 </project>

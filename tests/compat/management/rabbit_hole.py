@@ -8,7 +8,7 @@ import tempfile
 
 from install import CACHE, exclusive, needs, shell
 
-MODULE, VERSION = "github.com/michaelklishin/rabbit-hole/v3", "v3.5.0"
+MODULE, VERSION = "github.com/michaelklishin/rabbit-hole/v3", "v3.6.0"
 SUITE = os.path.join(CACHE, "rabbit-hole-tests-" + VERSION)
 VARIABLES = """package rabbithole
 import ("os"; "strconv")

@@ -21,7 +21,7 @@ from install import CACHE, TREE, NotInstalled, go_program
 from program import TIMEOUT_S, fails, has, passes, same
 from secure import Failure
 
-VERSION = "0.2.4"
+VERSION = "0.5.1"
 PROGRAM = os.path.join(CACHE, "natscli-" + VERSION, "nats")
 
 
@@ -149,7 +149,8 @@ def objects(nats):
 
 
 def bench(nats):
-    for line in ("pub bench.core", "js pub bench.js --create", "js pub bench.js --batch 1", "js ordered", "js consume", "js fetch",
+    nats("stream add benchstream --subjects bench.js --defaults")  # `--create` asks for atomic batches, which Flotilla lacks.
+    for line in ("pub bench.core", "js pub async bench.js", "js pub sync bench.js", "js ordered", "js consume", "js fetch",
                  "kv put", "kv get"):
         has(nats("bench %s --msgs 300 --clients 2 --no-progress" % line), "msgs/sec")
 

@@ -28,6 +28,8 @@ public class Client {
 
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
+        // Avro reflects only on trusted classes.
+        System.setProperty("org.apache.pulsar.shade.org.apache.avro.SERIALIZABLE_CLASSES", Order.class.getName());
         ExecutorService threads = Executors.newFixedThreadPool(6);
         for (String feature : System.getenv("COMPAT_FEATURES").split(" "))
             threads.submit(() -> System.out.println(run(feature)));

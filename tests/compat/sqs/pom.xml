@@ -5,7 +5,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
-    <dependency><groupId>software.amazon.awssdk</groupId><artifactId>sns</artifactId><version>2.59.7</version></dependency>
-    <dependency><groupId>software.amazon.awssdk</groupId><artifactId>sqs</artifactId><version>2.59.7</version></dependency>
+    <dependency><groupId>software.amazon.awssdk</groupId><artifactId>sns</artifactId><version>2.61.10</version></dependency>
+    <dependency><groupId>software.amazon.awssdk</groupId><artifactId>sqs</artifactId><version>2.61.10</version></dependency>
   </dependencies>
 </project>

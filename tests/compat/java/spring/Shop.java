@@ -125,7 +125,7 @@ public class Shop {
     }
 
     public static void main(String[] arguments) throws Exception {
-        String json = "org.springframework.kafka.support.serializer.Json";
+        String json = "org.springframework.kafka.support.serializer.JacksonJson";
         SpringApplication application = new SpringApplication(Shop.class);
         Map<String, Object> settings = new HashMap<>(Map.of("spring.kafka.bootstrap-servers", System.getenv("KAFKA_BOOTSTRAP"),
             "spring.kafka.producer.value-serializer", json + "Serializer", "spring.kafka.consumer.value-deserializer", json + "Deserializer",

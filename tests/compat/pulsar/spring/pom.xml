@@ -3,7 +3,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>3.4.5</version>
+    <version>4.2.1</version>
   </parent>
   <groupId>compat</groupId>
   <artifactId>pulsar-spring</artifactId>

@@ -1,6 +1,5 @@
 package notifications;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import io.awspring.cloud.sns.core.SnsNotification;
 import io.awspring.cloud.sns.core.SnsTemplate;
 import io.awspring.cloud.sqs.annotation.SnsNotificationMessage;
@@ -16,6 +15,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.messaging.handler.annotation.Header;
 import software.amazon.awssdk.services.sns.SnsClient;
+import tools.jackson.databind.json.JsonMapper;
 
 /** Sends through an SnsTemplate to two listeners, with Spring Cloud AWS's defaults. Those create the queues. */
 @SpringBootApplication
@@ -26,8 +26,8 @@ public class Notifications {
 
     /** Without this bean, which a web application has anyway, Spring ignores SnsNotificationMessage. */
     @Bean
-    ObjectMapper mapper() {
-        return new ObjectMapper();
+    JsonMapper mapper() {
+        return new JsonMapper();
     }
 
     @SqsListener("spring-wrapped")
