@@ -5,7 +5,7 @@
   <artifactId>ecosystem</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties><kafka>4.4.0</kafka></properties>
+  <properties><kafka>4.3.1</kafka></properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka}</version></dependency>
