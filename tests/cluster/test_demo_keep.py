@@ -3,10 +3,9 @@
 and that redriving its dead letters repeats no payment."""
 import os
 import re
-import select
 import subprocess
 
-from test_http_api import Client, eventually
+from test_http_api import Client, eventually, has_exited
 
 
 def paid_orders():
@@ -21,7 +20,7 @@ def paid_orders():
 output = subprocess.run(["flotilla", "demo", "--keep", "--count", "100"], stdout=subprocess.PIPE, text=True).stdout
 stop = re.search(r"Stop it: +(.*)", output)[1].split()
 try:
-    traffic = os.pidfd_open(int(re.search(r"process (\d+)", output)[1]))
+    traffic = int(re.search(r"process (\d+)", output)[1])
     api = Client(re.search(r"Console: +http://(.*)/", output)[1])
     eventually(lambda: {e["kind"] for e in api("GET", "/flows")["edges"]} == {"binding", "attached", "dead_letter", "group"})
     eventually(lambda: len(api("GET", "/queues/shipping.dead/dead-letters")["groups"]) == 2)
@@ -40,5 +39,5 @@ try:
     assert len(orders) == len(set(orders)), "an order was paid twice"
 finally:
     subprocess.run(stop, check=True, stdin=subprocess.DEVNULL)
-assert select.select([traffic], [], [], 30)[0], "the traffic outlives the cluster"
+eventually(lambda: has_exited(traffic))
 assert not os.path.exists(stop[-1])

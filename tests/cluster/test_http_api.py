@@ -192,6 +192,15 @@ def eventually(condition, timeout_s=30):
         time.sleep(0.05)
 
 
+def has_exited(pid):
+    """A zombie counts, because a container's first process may never collect it."""
+    try:
+        with open(f"/proc/{pid}/stat") as stat:
+            return stat.read().rpartition(")")[2].split()[0] == "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+
+
 def values(items):
     return [item.get("value") for item in items]
 

@@ -5,7 +5,6 @@ import contextlib
 import glob
 import json
 import os
-import select
 import shutil
 import signal
 import socket
@@ -15,7 +14,7 @@ import sys
 import urllib.parse
 
 sys.dont_write_bytecode = True
-from test_http_api import Client, Stream, cluster, eventually
+from test_http_api import Client, Stream, cluster, eventually, has_exited
 
 PAGE = {"X-Requested-With": "test"}
 
@@ -51,9 +50,9 @@ def console_pid(c):
 
 @contextlib.contextmanager
 def ending(pid):
-    process = os.pidfd_open(pid)
+    assert not has_exited(pid)
     yield
-    assert select.select([process], [], [], 30)[0], "the process is still running"
+    eventually(lambda: has_exited(pid))
 
 
 def port_of(address):
@@ -133,7 +132,8 @@ def check_closed_port(c, api):
     path = c.directory + "/cluster.json"
     with open(path) as file:
         original = file.read()
-    for closed in [(1, 2, 3), (1, 2), (1, 2, 3), (2, 3), ()]:
+    # Each step changes the result, which shows that the console has read the file.
+    for closed in [(1, 2, 3), (1, 2), (1, 2, 3), (2, 3), (1, 2, 3), ()]:
         layout = json.loads(original)
         for node in closed:
             layout["nodes"][node - 1]["http_port"] = 1
