@@ -418,7 +418,7 @@ bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms)
 bool local_terminate(struct local_cluster *c, unsigned id, int signal)
 {
     enum local_state state = local_node_state(c, id, NULL);
-    if (state == LOCAL_PAUSED) {
+    if (state != LOCAL_DOWN) { /* A node that has just been paused can still appear to run. */
         local_signal(c, id, SIGCONT);
     }
     return state == LOCAL_DOWN || local_signal(c, id, signal) || local_node_state(c, id, NULL) == LOCAL_DOWN;
