@@ -84,8 +84,10 @@ bool pace_spend(struct env *env, struct pace *pace, uint64_t cost, void (*cb)(st
     struct pacer *p = pacer_now(env);
     if (pace_is_waiting(pace))
         return false;
-    /* Credit outlasts its turn, because the work may need input that has been evicted meanwhile. */
-    bool has_credit = cost <= pace->credit && (p->current == pace || p->used < 2 * iteration_cost(env));
+    /* Credit outlasts its turn, because the work may need input that has been evicted meanwhile, or
+     * may run in a task that the turn has deferred. The cost of the turn itself must not deny that task. */
+    const uint64_t credit_limit = 2 * iteration_cost(env) + TURN_COST;
+    bool has_credit = cost <= pace->credit && (p->current == pace || p->used < credit_limit);
     bool is_free = p->waiting.size == 0 && p->used < iteration_cost(env);
     if (!has_credit && !is_free && !env_sabotaged(env, SABOTAGE_WORK_UNLIMITED)) {
         pace->cb = cb;

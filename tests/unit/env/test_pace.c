@@ -1,5 +1,6 @@
 /* Tests the turns for costly work on the loop, and the order of costly jobs. */
 #include "node/env/costly_job.h"
+#include "node/env/env_ops.h"
 #include "node/env/pace.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
@@ -162,6 +163,41 @@ static void test_pace_completes_a_costly_step_that_follows_a_repeated_one(void *
         pace_stop(env, &greedy[i].pace);
 }
 
+/* Works in a task that its turn defers, as the leader of a queue does. */
+struct deferring_worker {
+    struct pace pace;
+    struct env_task task;
+    struct env *env;
+    unsigned turns;
+    bool is_done;
+};
+
+static void defer_work(struct pace *pace);
+
+static void work_in_task(struct env_task *task)
+{
+    struct deferring_worker *w = container_of(task, struct deferring_worker, task);
+    if (w->turns == 0)
+        pace_charge(w->env, PACE_ITERATION_COST);
+    w->is_done = w->turns > 1 || pace_spend(w->env, &w->pace, 1, defer_work);
+}
+
+static void defer_work(struct pace *pace)
+{
+    struct deferring_worker *w = container_of(pace, struct deferring_worker, pace);
+    w->turns++;
+    env_defer(w->env, &w->task, work_in_task);
+}
+
+static void test_pace_lets_a_deferred_task_use_its_turn_under_a_small_limit(void **state)
+{
+    struct deferring_worker w = {.env = *state};
+    w.env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
+    env_defer(w.env, &w.task, work_in_task);
+    RUN_UNTIL(w.env, w.is_done);
+    assert_int_equal(w.turns, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -176,6 +212,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_costly_job_starts_beside_long_jobs_of_another_owner,
                                         helper_env_create, helper_env_destroy),
         cmocka_unit_test_setup_teardown(test_pace_gives_an_owner_with_one_activity_as_much_as_one_with_many,
+                                        helper_env_create, helper_env_destroy),
+        cmocka_unit_test_setup_teardown(test_pace_lets_a_deferred_task_use_its_turn_under_a_small_limit,
                                         helper_env_create, helper_env_destroy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
