@@ -1,5 +1,5 @@
-/* Hints that load memory into the CPU's cache ahead of its use (decision 154). They have no other effect, and
- * accept any address, including NULL. */
+/* Hints that load memory into the CPU's cache ahead of its use. They have no other effect, and accept any
+ * address, including NULL. */
 #ifndef BASE_PREFETCH_H
 #define BASE_PREFETCH_H
 

@@ -1,5 +1,5 @@
 /* Keyed traffic fills all partitions at the same rate. With equal limits, all of them would reach theirs
- * together, and the work that follows would stall the node (decision 154). */
+ * together, and the work that follows would stall the node. */
 #ifndef BASE_VARIED_LIMIT_H
 #define BASE_VARIED_LIMIT_H
 

@@ -22,7 +22,7 @@ uint64_t memory_budget_default(uint64_t host_bytes)
     return bytes > 128 * MIB ? bytes : 128 * MIB;
 }
 
-/* Scattered updates are fast only while an index by subject fits its cache (decision 185). */
+/* Scattered updates are fast only while an index by subject fits its cache. */
 static uint64_t extra_index_bytes(const struct node_config *c)
 {
     const uint64_t small_node_bytes = UINT64_C(2048) * MIB;

@@ -1,8 +1,7 @@
-/* Decides whether a message from the network may reach a replica (decision 28).
+/* Decides whether a message from the network may reach a replica.
  *
- * Peers are not authenticated, so this is no defence against an attacker who keeps sending. The goal is that
- * a single message, forged or corrupted, neither crashes the node nor leaves the Raft group unable to
- * elect. */
+ * Peers are trusted, so this is no defence against an attacker who keeps sending. The goal is that a single
+ * message, forged or corrupted, neither crashes the node nor leaves the Raft group unable to elect. */
 #ifndef CONSENSUS_ADMISSION_H
 #define CONSENSUS_ADMISSION_H
 

@@ -1,4 +1,4 @@
-/* Lets the small appends of many partitions share their messages, syncs and wake-ups (decision 154).
+/* Lets the small appends of many partitions share their messages, syncs and wake-ups.
  *
  * A loop that has spare time wakes up for nearly every record, and so do its followers. While many Raft
  * groups of a node append, their small appends therefore leave together, once per millisecond. A node with

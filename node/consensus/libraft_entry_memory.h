@@ -6,7 +6,7 @@
  * entries, so a smaller budget causes more frequent snapshots.
  *
  * Below those limits, an entry *expires* a second or two after it was applied, unless this node leads and a
- * follower lacks it. A periodic sweep frees the expired entries (decision 153). */
+ * follower lacks it. A periodic sweep frees the expired entries. */
 #ifndef CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 #define CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 

@@ -1,7 +1,7 @@
 /* raft_io.load: gives libraft the hard state and the snapshot from the journal, and the entries from the log.
  *
  * Normally the log starts at or before the entry after the snapshot, and ends at or after the snapshot. If
- * corruption has broken that, loading takes the simplest safe option (decision 15):
+ * corruption has broken that, loading takes the simplest safe option:
  *
  * - If the log ends before the snapshot, libraft starts at the end of the log. The entries up to the snapshot
  *   are fetched from a leader again, but not applied twice (restored_index).

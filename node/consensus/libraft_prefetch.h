@@ -1,4 +1,4 @@
-/* Loads the state of Raft groups into the CPU's cache before they are run (decision 154).
+/* Loads the state of Raft groups into the CPU's cache before they are run.
  *
  * With thousands of partitions, a group has left the cache by the time its next message arrives. Its state is
  * a dozen linked objects, and the CPU would wait for each of them in turn. */

@@ -6,8 +6,7 @@
  * leader is a bootstrap member and has lost nothing; the leader sets `founding` in its messages to it. Any
  * other uninitialized replica that receives entries is wiped. It is marked as corrupt (decision 15) before it
  * stores them, and stays so across restarts until it is up to date. No node is marked before there is a
- * majority of bootstrap members, so replicas that crash together during bootstrap cannot deadlock (decision
- * 15).
+ * majority of bootstrap members, so replicas that crash together during bootstrap cannot deadlock.
  *
  * A wiped replica may also have voted to replace the leader that now contacts it. The leader therefore
  * ignores its acknowledgements until a proof entry, appended after the replica's first response, is committed

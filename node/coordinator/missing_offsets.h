@@ -2,7 +2,7 @@
  *
  * A member that joins again applies its reset policy there, and with "latest" it would miss the new records.
  * The coordinator does not know that policy, so it commits only the start of a partition that was empty,
- * where all policies agree (decision 179). Private to node/coordinator. */
+ * where all policies agree. Private to node/coordinator. */
 #ifndef COORDINATOR_MISSING_OFFSETS_H
 #define COORDINATOR_MISSING_OFFSETS_H
 

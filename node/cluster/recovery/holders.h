@@ -1,4 +1,4 @@
-/* Decides whether this data directory is the one that last held an only replica (decision 28).
+/* Decides whether this data directory is the one that last held an only replica.
  *
  * Another directory of the node can take over such a replica only after an accepted LOSS_EMPTY_REPLICA, so
  * the id of the newest one tells the holders apart. The journal keeps it in a struct journal_holding.

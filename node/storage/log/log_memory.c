@@ -1,5 +1,5 @@
 /* Keeps a log's memory within its own limit and the shared one, and evicts the entries that no reader is
- * about to read (decision 153). The page cache serves the readers that come later. */
+ * about to read. The page cache serves the readers that come later. */
 #include "node/base/varied_limit.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"

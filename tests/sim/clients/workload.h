@@ -30,7 +30,7 @@ struct workload {
     unsigned nodes; /* The number of bootstrap servers. It includes nodes that may join later. */
     unsigned replicas;
     /* If true, no topic is created with two replicas. If a disk is wiped before such a topic's first
-     * election, the topic cannot recover (decision 15). */
+     * election, the topic cannot recover. */
     bool avoids_two_replicas;
     bool avoids_small_topics; /* If true, every topic has `replicas` replicas. */
     bool delays_topics;       /* While true, the initial topics are not created. */

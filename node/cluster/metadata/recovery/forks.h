@@ -1,4 +1,4 @@
-/* Derives further losses from a fork (decision 28).
+/* Derives further losses from a fork.
  *
  * A fork shows that voters of one log run on older copies of their disks, so their other logs have gone back
  * too. A log with a voter elsewhere reveals that by a fork of its own. Each of the others gets a
