@@ -6,7 +6,7 @@
  * on them (decision 118). So does one with a full disk, because such an entry may delete a topic. It still
  * acknowledges only durable entries (guard G1).
  *
- * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 150). */
+ * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 78). */
 #include "node/consensus/libraft_instance.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"

@@ -1,5 +1,5 @@
-/* Limits the buffers of a core's file reads, from their allocation until the reader has the result
- * (decision 191).
+/* Limits the buffers of a core's file reads, from their allocation until the reader has the result.
+ * A caller cannot reserve that memory, because a read returns at least one batch of unknown size.
  *
  * Together they may take the capacity of output_bytes, which fetches respect by themselves. Beyond that, only
  * an owner without a read may start one, until twice the capacity is in use. Waiting owners take turns. Every

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""check.py BUILD_DIR [--write] [INTERFACE...]: compares the interfaces that 1.x keeps with their baselines (decision 219).
+"""check.py BUILD_DIR [--write] [INTERFACE...]: compares the interfaces that 1.x keeps with their baselines.
 
 An interface is a function that yields facts, and baselines/INTERFACE.txt has one fact on each line. A fact that no longer
 holds is an incompatible change. A new fact fails until --write records it. --write never removes a fact about stored data,

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks that the event loops of one process share no state by accident: the code of a node has no static variable that can change,
-# and calls no function that keeps one. docs/decisions/0152-what-cores-share.md explains the exceptions.
+# and calls no function that keeps one. The exceptions are set once, atomic or local to a thread: libraft's allocation hooks, and
+# what a failed assertion or a crash reports.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

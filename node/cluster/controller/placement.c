@@ -7,8 +7,9 @@
  *   least often the successor of that leader.
  *
  * The counts of a host are weighted by its cores. If the hosts differ in those, the topic's own shares come
- * before the totals (decision 150). One more pass balances the preferred leaders, and the last
- * one chooses a core on each host. */
+ * before the totals. A large host gets at most one replica of each partition, and would otherwise make up for
+ * that with all partitions of other topics. One more pass balances the preferred leaders, and the last one
+ * chooses a core on each host. */
 #include "node/cluster/controller/placement.h"
 #include "node/base/assert.h"
 #include "proto/error.h"

@@ -1,5 +1,7 @@
-/* Lists the latest changes of the metadata, so that a module that mirrors it visits only what has changed
- * (decision 186). Each reader has its own cursor. The list is local to the node, and names only ids: a reader
+/* Lists the latest changes of the metadata, so that a module that mirrors it visits only what has changed.
+ * Callbacks would instead show a half-applied command, and could not be deferred.
+ *
+ * Each reader has its own cursor. The list is local to the node, and names only ids: a reader
  * looks up the present state, and may get an id repeatedly. For topics, see metadata_each_changed_topic. */
 #ifndef CLUSTER_METADATA_CHANGES_H
 #define CLUSTER_METADATA_CHANGES_H

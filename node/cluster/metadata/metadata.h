@@ -113,6 +113,8 @@ struct node_set partition_awaited(const struct metadata *m, const struct partiti
 /* Returns those nodes and the voters that the move has added, or no nodes unless the partition is moving. */
 struct node_set partition_adding(const struct metadata *m, const struct partition_meta *p);
 
+/* Topics do not keep their protobuf records, as nodes and queues do. Each step of a move changes one
+ * partition, and copying the record of a topic with 10,000 partitions takes 9 ms. */
 struct topic_meta {
     char name[TOPIC_NAME_MAX + 1];
     uint8_t id[TOPIC_ID_SIZE];

@@ -1,5 +1,5 @@
 /* Records where each Kafka connection began to read each partition. A consumer applies auto.offset.reset by
- * itself, so this is the only evidence of its position before its first commit (decision 87).
+ * itself, so this is the only evidence of its position before its first commit.
  *
  * The state is for display, and ends with its connection. All functions run on the event loop. */
 #ifndef SERVICE_DATA_FETCH_ORIGINS_H

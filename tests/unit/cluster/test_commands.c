@@ -154,7 +154,7 @@ static unsigned count_surviving_fields(const Flotilla__MetadataSnapshot *snapsho
     return count;
 }
 
-/* The tables do not keep the records of topics (decision 170), so a field can be forgotten. */
+/* A snapshot encodes struct topic_meta field by field, so a field can be forgotten. */
 static void test_scalar_fields_of_a_topic_survive_a_snapshot(void **state)
 {
     (void)state;
