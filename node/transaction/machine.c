@@ -209,7 +209,7 @@ static void end_v1(struct machine_step *s)
 
 /* The Java client's sender thread checks for unsent batches before it locks the queue of requests. Just after
  * an init or an end, it can therefore send a commit ahead of that transaction's first batch. It sends the
- * batches before it retries, but treats an invalid state as fatal (decision 63). */
+ * batches before it retries, but treats an invalid state as fatal. */
 static void reject_empty_commit(struct machine_step *s)
 {
     enum { OVERTAKING_MS = 1000 };

@@ -116,11 +116,10 @@ struct queue_settings {
     enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */
     const char *schema_subject;            /* schema-subject [NAME-value] */
 
-    /* A stream is a topic of one partition under a queue's name (decision 138). Exchanges route to it like to
-     * any queue, but it has no message state: its readers choose their own offsets. Without `topic`,
-     * declaring the stream creates its topic, deleting it deletes the topic, and max-age, max-bytes and
-     * segment-bytes are the topic's retention. It accepts only the settings for which queue_setting_fits is
-     * true. */
+    /* A stream is a topic of one partition under a queue's name. Exchanges route to it like to any queue, but
+     * it has no message state: its readers choose their own offsets. Without `topic`, declaring the stream
+     * creates its topic, deleting it deletes the topic, and max-age, max-bytes and segment-bytes are the
+     * topic's retention. It accepts only the settings for which queue_setting_fits is true. */
     bool is_stream;        /* stream: fixed [false] */
     int64_t max_age_ms;    /* max-age [none] */
     int64_t segment_bytes; /* segment-bytes [none, which leaves the topic's own value] */

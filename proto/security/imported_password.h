@@ -1,4 +1,4 @@
-/* A password of which only RabbitMQ's hash is known (docs/decisions/0137-rabbitmq-definitions.md).
+/* A password of which only RabbitMQ's hash is known.
  *
  * That hash is one round of a fast function over a short salt and the password, so it is never stored. It
  * takes the place of the password in a SCRAM verifier instead. Checking or guessing an imported password

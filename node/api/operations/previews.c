@@ -1,4 +1,4 @@
-/* The operation that counts the messages which changes of queues and policies would remove (decision 135).
+/* The operation that counts the messages which changes of queues and policies would remove.
  *
  * It derives each queue's future settings. If those can remove messages, it describes the queue and, where
  * ages, sizes or failures decide, lists its messages. What it cannot examine in time is an upper limit or

@@ -1,7 +1,6 @@
-/* Key affinity decides which holder may lease a message that has a key (decision 157). It is in effect for
- * all holders while the queue's setting, or one of its consumers, asks for it. Each lease then records its
- * key, so a key never has leases at two holders. Consumers with different selectors divide the keys
- * separately. */
+/* Key affinity decides which holder may lease a message that has a key. It is in effect for all holders while
+ * the queue's setting, or one of its consumers, asks for it. Each lease then records its key, so a key never
+ * has leases at two holders. Consumers with different selectors divide the keys separately. */
 #ifndef QUEUE_LEADER_AFFINITY_H
 #define QUEUE_LEADER_AFFINITY_H
 

@@ -1,5 +1,5 @@
-/* A search finds the next message for the holders that share a selector, or that have none (decision 157).
- * The latter take the head of the queue, until key affinity keeps that message from them.
+/* A search finds the next message for the holders that share a selector, or that have none. The latter take
+ * the head of the queue, until key affinity keeps that message from them.
  *
  * A search examines each message once, and again when it returns. It remembers its progress only locally, so
  * the messages that it passes cost no replicated state. */

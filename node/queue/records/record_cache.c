@@ -7,7 +7,7 @@
  *
  * A batch can be much larger than the record that a delay or a retry needs. The cache therefore keeps
  * *locations*, with which it reads only a fragment. They come from the side index, and from the batches that
- * the budget evicts while they are in use (decision 187).
+ * the budget evicts while they are in use.
  *
  * A caller starts again after each miss, and may need the same records each time. If they exceed the budget,
  * each read would evict another one forever. Eviction therefore skips the *working set*, up to

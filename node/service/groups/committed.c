@@ -179,7 +179,7 @@ static bool moves_back(const struct group_commit_req *req, struct partition *par
 }
 
 /* A client that has disconnected may have committed again through another connection, so only a connected one
- * can move an offset back (decision 16). Returns false if the call has been queued or has failed. */
+ * can move an offset back. Returns false if the call has been queued or has failed. */
 static bool admit_move_back(struct group_req *base)
 {
     enum { END_OF_INPUT_WAIT_MS = 2 }; /* The end of the input is reported by the read after the request. */

@@ -1,5 +1,5 @@
-/* Requests whose replies are stored, for callers that keep no connection
- * (docs/decisions/0084-webhooks-and-results.md).
+/* Requests whose replies are stored, for callers that keep no connection. A reply is a message in an internal
+ * queue, so it survives the loss of a node without further state.
  *
  *      request_submit --> queue --> worker --> result address --> results queue   <-- result_fetch
  *                                                             --> callback queue  --> webhooks.h

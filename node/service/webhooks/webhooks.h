@@ -1,4 +1,4 @@
-/* Pushes the messages of queues to URLs (docs/decisions/0084-webhooks-and-results.md).
+/* Pushes the messages of queues to URLs.
  *
  * The node that leads the first partition of a queue with webhook-url runs a *hook*: an ordinary consumer
  * that posts each message and settles it by the response. The hook of a callback queue takes the URL from

@@ -1,6 +1,6 @@
-/* Lists a queue's consumers, and names the holders of messages (decision 130). The leaders report the leases
- * by the ids of their holders, and then every node reports the clients behind its ids. A *key* is such an id
- * as text. A lease whose key no node reports has an unknown client. */
+/* Lists a queue's consumers, and names the holders of messages. The leaders report the leases by the ids of
+ * their holders, and then every node reports the clients behind its ids. A *key* is such an id as text. A
+ * lease whose key no node reports has an unknown client. */
 #include "node/api/operations/browse/consumers.h"
 #include "node/api/operations/browse/tail.h"
 #include "node/api/operations/figures.h"

@@ -1,4 +1,5 @@
-/* The move tasks that the metadata keeps with each queue (docs/decisions/0096-move-tasks.md).
+/* The move tasks that the metadata keeps with each queue. A queue's own logs could not hold them without an
+ * agreement among its partitions.
  *
  * Putting a task in the state `running` adds it. That fails with ERR_EXISTS if the queue has a task with its
  * id, and with ERR_IN_USE while another one is active. As an exception, a counted task replaces the same one

@@ -1,5 +1,5 @@
-/* The topics of streams (decision 138). A topic has at most one stream. The stream owns it unless it has the
- * setting `topic`. */
+/* The topics of streams. A topic has at most one stream. The stream owns it unless it has the setting
+ * `topic`. */
 #ifndef CLUSTER_METADATA_QUEUES_STREAMS_H
 #define CLUSTER_METADATA_QUEUES_STREAMS_H
 

@@ -1,5 +1,6 @@
 /* Lists the clients of this node that read a queue. A leader knows a lease only by the id of its holder or
- * take (struct queue_hold in inspect.h), and the router that chose the id knows the client (decision 130). */
+ * take (struct queue_hold in inspect.h), and the router that chose the id knows the client. Storing the
+ * client in the lease would put addresses and user names into logs and backups. */
 #ifndef SERVICE_QUEUES_CONSUME_CONSUMERS_H
 #define SERVICE_QUEUES_CONSUME_CONSUMERS_H
 

@@ -1,5 +1,5 @@
 /* Finds the receivers whose transactions have paused, and reports them to their queues' leaders, which know
- * whether a limit keeps messages from them (decision 156).
+ * whether a limit keeps messages from them.
  *
  * A client may acknowledge only just before it commits, so a transaction does not know its receivers. A
  * receiver counts as transactional while its scope has a transaction, and once one has settled a message of

@@ -1,7 +1,7 @@
 /* A stream reader is a source (source.h) that delivers the messages of a stream, or of a topic's partition,
- * to one client, in order, from an offset that the client chooses (decision 138). It runs on any node, and
- * keeps its position across elections. It gets what a read_committed consumer of the topic gets, and stores
- * nothing. */
+ * to one client, in order, from an offset that the client chooses. It runs on any node, and keeps its
+ * position across elections. It gets what a read_committed consumer of the topic gets, and stores nothing. An
+ * attached queue would cost a metadata change for each reader, and a commit for each acknowledgement. */
 #ifndef SERVICE_QUEUES_CONSUME_STREAM_READER_H
 #define SERVICE_QUEUES_CONSUME_STREAM_READER_H
 

@@ -1,6 +1,5 @@
-/* Orders a declaration and the cleanup of the object's former users (decision 112). A client that repeats its
- * declarations after a cancellation, a crash or a stall must not get an object that is about to be deleted.
- */
+/* Orders a declaration and the cleanup of the object's former users. A client that repeats its declarations
+ * after a cancellation, a crash or a stall must not get an object that is about to be deleted. */
 #include "node/env/sabotage.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/removal/removal.h"

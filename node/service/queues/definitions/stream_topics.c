@@ -1,4 +1,4 @@
-/* Chooses and creates the topic of a new stream (decision 138).
+/* Chooses and creates the topic of a new stream.
  *
  * The rights on a stream are rights on its topic's records. A user may therefore give a stream only a topic
  * on which it has those rights itself, or one with a derived name that exists for that stream alone. */

@@ -1,4 +1,4 @@
-/* Edits a dead letter and redrives it, in one step (decision 132).
+/* Edits a dead letter and redrives it, in one step.
  *
  * The call reads the letter, composes the edited message (proto/queue/edit.h) and checks it like a published
  * one. The queue's leader then stores it in the entry that marks the letter as moving, and the mover delivers

@@ -1,6 +1,6 @@
 /* A move task redrives a selection of the messages that a queue has at its start. It runs in the cluster with
- * the rights of the client that started it, and survives the failure of any node
- * (docs/decisions/0096-move-tasks.md). `struct queue_meta` lists the recent tasks.
+ * the rights of the client that started it, and survives the failure of any node. `struct queue_meta` lists
+ * the recent tasks.
  *
  * The caller owns the request. It keeps the request, the session and the strings in place until the callback,
  * which runs exactly once, never from inside the submitting call. Every call can fail like queue_find and
