@@ -48,8 +48,9 @@
  * A skip is a sparse batch without records that uses up the offsets of lost records. Its baseTimestamp is the
  * number of those offsets, which lastOffsetDelta could not hold. It is never served to a client.
  *
- * A time fraction other than 0 gives each record an *exact time* (decision 200): the log append time, plus 16
- * microseconds times the fraction, plus one microsecond times its offset delta. Kafka's clients ignore it.
+ * A time fraction other than 0 gives each record an *exact time*: the log append time, plus 16 microseconds
+ * times the fraction, plus one microsecond times its offset delta. Kafka's clients ignore it. JetStream's
+ * readers resume just after the time of their last message, so no two records may have the same time.
  *
  * Every term begins with a control batch, the leader's barrier. When a log is read back, the epoch and base
  * offset of the data batches, which their CRC does not cover, are checked against the CRC-protected copy in

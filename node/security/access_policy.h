@@ -1,6 +1,7 @@
 /* The resource policies of AWS ("IAM JSON policy reference") on a queue or an SNS topic. A policy never
  * grants a right, because only ACLs do. It can take rights away, and access_policy_check rejects a policy
- * with a restriction that its compiled rules would not apply.
+ * with a restriction that its compiled rules would not apply. If a policy could grant rights, a user who may
+ * alter one queue could give them out, and the ACLs would not show who has access.
  *
  * A cluster is one account in no region, so only the service and the name within an ARN count. All functions
  * are pure. */

@@ -1,5 +1,5 @@
-/* The protections that a queue's settings promise to every protocol (decision 148): its
- * policy, the sources of its dead letters, and encrypted disks. */
+/* The protections that a queue's settings promise to every protocol: its policy, the sources of its dead
+ * letters, and encrypted disks. */
 #ifndef SERVICE_QUEUE_PROTECTION_H
 #define SERVICE_QUEUE_PROTECTION_H
 

@@ -112,7 +112,7 @@ bool message_header_is_reserved(const struct record_header *header);
 
 /* A *reproducible id* is a UUID in HEADER_MESSAGE_ID that consists of 60 bits of a random nonce and a hash of
  * HEADER_DEDUP_ID. A log remembers the nonce for its window, so the sender of a duplicate can compute the id
- * of the original (decision 201). */
+ * of the original. */
 enum { MESSAGE_ID_TEXT_SIZE = 37 };
 uint64_t message_dedup_hash(const struct record *record); /* Returns 0 without HEADER_DEDUP_ID. */
 void message_id_format(uint64_t nonce, uint64_t dedup_hash, char id[MESSAGE_ID_TEXT_SIZE]);

@@ -133,7 +133,7 @@ struct queue_settings {
 
     enum key_affinity key_affinity; /* key-affinity: none, sticky, balanced; for all consumers [none] */
 
-    /* The protections of decision 148. The policies are JSON documents, which the service checks. */
+    /* The policies are JSON documents, which the service checks. */
     const char *access_policy;        /* access-policy */
     const char *redrive_allow_policy; /* redrive-allow-policy [any source] */
     bool requires_encryption;         /* require-encryption [false] */

@@ -1,5 +1,5 @@
-/* Makes libjq 1.6 keep the digits of the numbers that it only copies, compares or prints, as libjq 1.7 does
- * (decision 104). With libjq 1.7 the module changes nothing. Like libjq, it is not thread-safe. */
+/* Makes libjq 1.6 keep the digits of the numbers that it only copies, compares or prints, as libjq 1.7 does.
+ * With libjq 1.7 the module changes nothing. Like libjq, it is not thread-safe. */
 #ifndef CLI_PIPE_NUMBER_H
 #define CLI_PIPE_NUMBER_H
 

@@ -1,4 +1,5 @@
-/* Finds the queues that rely on the setting disks-encrypted (decision 148). */
+/* Finds the queues that rely on the setting disks-encrypted. A node cannot see whether its volume is
+ * encrypted, so the operator declares it. Any node may get a replica, so all nodes must declare it. */
 #ifndef CLUSTER_NODES_ENCRYPTED_DISKS_H
 #define CLUSTER_NODES_ENCRYPTED_DISKS_H
 

@@ -16,7 +16,7 @@ enum {
     AMQP_FRAME_MAX = 131072,
     AMQP_HEARTBEAT_S = 60,
     /* pika leaves a silent node within 2 * (9 + 5) s. An application is unlikely to choose this number
-     * itself, so the node takes it for an accepted proposal (decision 55). */
+     * itself, so the node takes it for an accepted proposal. */
     AMQP_SHORT_HEARTBEAT_S = 9,
 };
 
@@ -41,7 +41,7 @@ enum amqp_login { AMQP_LOGIN_UNCHECKED, AMQP_LOGIN_CERTIFICATE, AMQP_LOGIN_PASSW
 
 struct amqp_channel;
 
-/* A queue does not store which connection has sent a message (decision 55). */
+/* A queue does not store which connection has sent a message. */
 #define AMQP_NO_LOCAL_CONFLICT                                                                               \
     "a connection cannot both publish and consume with no-local; clear that flag, which RabbitMQ ignores"
 

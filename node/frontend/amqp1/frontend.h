@@ -1,7 +1,7 @@
-/* The AMQP 1.0 frontend (docs/reference/amqp-1.0.md, decision 159). It has no listener of its own: the 0-9-1
- * frontend passes on each connection that starts with one of its protocol headers.
+/* The AMQP 1.0 frontend (docs/reference/amqp-1.0.md). It has no listener of its own: the 0-9-1 frontend
+ * passes on each connection that starts with one of its protocol headers.
  *
- *   frame.c                  validates each frame before Proton gets it
+ *   proto/amqp1/frame.c      validates each frame before Proton gets it
  *   connection.c, sasl.c     input, output, memory and the login
  *   session.c, link.c        the life cycles of the connection, its sessions and their links
  *   incoming.c, outgoing.c   messages from and to the client

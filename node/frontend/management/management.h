@@ -1,5 +1,5 @@
 /* RabbitMQ's management HTTP API (docs/reference/management-api.md), as a dialect of the HTTP API. It
- * translates names and shapes, and has neither rules nor state of its own (decision 136).
+ * translates names and shapes, and has neither rules nor state of its own.
  *
  *   management.c   the listener's handlers and the format of errors
  *   calls.c        runs the operations of node/api for a route

@@ -2,7 +2,7 @@
  * stops the reading, so operations take effect in order and none is ever queued.
  *
  * Once connected, NATS clients treat almost every -ERR as final and do not reconnect. A connection that ends
- * for a temporary reason is therefore closed without one (decision 98).
+ * for a temporary reason is therefore closed without one.
  *
  * Internal to the NATS frontend. */
 #ifndef FRONTEND_NATS_NATS_CONNECTION_H

@@ -1,4 +1,4 @@
-/* Keeps struct queue_marks, and uses them to apply a change of `subjects` (decision 145). */
+/* Keeps struct queue_marks, and uses them to apply a change of `subjects`. */
 #ifndef QUEUE_LEADER_MARKS_H
 #define QUEUE_LEADER_MARKS_H
 

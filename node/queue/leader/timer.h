@@ -42,7 +42,7 @@ void timer_reapply_delay(struct served_queue *q);
 /* Returns true until it has finished. A ready message may then not be due. */
 bool timer_is_reapplying(const struct served_queue *q);
 
-/* ---- consumers that ignore delays (decision 204) ---- */
+/* ---- consumers that ignore delays ---- */
 
 /* Returns true while such a consumer is the active one. The waiting messages then become ready in offset
  * order, whether or not they are due. */

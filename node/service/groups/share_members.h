@@ -1,7 +1,7 @@
 /* The members of the share groups that this node coordinates. Internal to the service layer.
  *
  * The table is not replicated. No member owns a partition, so nothing depends on an agreement about the
- * members, and their heartbeats rebuild the table on a new coordinator (decision 90). */
+ * members, and their heartbeats rebuild the table on a new coordinator. */
 #ifndef SERVICE_GROUPS_SHARE_MEMBERS_H
 #define SERVICE_GROUPS_SHARE_MEMBERS_H
 

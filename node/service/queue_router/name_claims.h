@@ -1,4 +1,4 @@
-/* Keeps the name of a connected producer from other producers of the same log, on all nodes (decision 205).
+/* Keeps the name of a connected producer from other producers of the same log, on all nodes.
  *
  * A claim exists only in the memory of its node, which asks all other nodes before it grants one. Of
  * concurrent claims, that of the lowest node id wins. A node that is down or silent has no say, so a name may

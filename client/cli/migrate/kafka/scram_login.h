@@ -1,5 +1,5 @@
-/* Logs in with SCRAM on behalf of librdkafka before 2.6.1, whose final message Kafka 4 rejects (decision
- * 141).
+/* Logs in with SCRAM on behalf of librdkafka before 2.6.1, whose final message Kafka 4 rejects.
+ * This module can be deleted with the support for Debian 12.
  *
  * librdkafka is configured without SASL, and still connects, runs TLS and verifies the broker. When it
  * reports that a connection is up, and before it sends a request there, this module logs in on that

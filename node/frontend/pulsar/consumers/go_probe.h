@@ -1,5 +1,4 @@
-/* Finds a consumer that Pulsar's client for Go has abandoned (decision 160). This module decides, and
- * consumers.c acts.
+/* Finds a consumer that Pulsar's client for Go has abandoned. This module decides, and consumers.c acts.
  *
  * The client may subscribe twice after a reconnect. With Pulsar, both requests reach the topic's one broker.
  * Here they may reach two nodes, and the first consumer then holds messages. A probe is *padding*: empty

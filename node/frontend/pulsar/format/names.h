@@ -5,7 +5,7 @@
  *    either with -partition-N             partition N of that topic
  *
  * A run of bytes that our names cannot have is escaped as two dots, the bytes in hexadecimal, and a dot. So
- * is a dot or an underscore that would be mistaken for an escape or a separator (decision 205). */
+ * is a dot or an underscore that would be mistaken for an escape or a separator. */
 #ifndef FRONTEND_PULSAR_FORMAT_NAMES_H
 #define FRONTEND_PULSAR_FORMAT_NAMES_H
 

@@ -1,5 +1,5 @@
-/* Asks the queue's leader whether the messages that an incomplete batch lacks are settled (decision 203). The
- * answer stays true, because only a seek revives a message, and a seek ends the consumer. */
+/* Asks the queue's leader whether the messages that an incomplete batch lacks are settled. The answer stays
+ * true, because only a seek revives a message, and a seek ends the consumer. */
 #include "node/frontend/pulsar/subscriptions/consumer.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>

@@ -1,6 +1,5 @@
-/* Keeps a consumer from opening while a seek of one of its siblings is pending (decision 203). *Siblings*
- * have the same user, name and subscription, like the parts of a client's consumer of several partitions or
- * topics.
+/* Keeps a consumer from opening while a seek of one of its siblings is pending. *Siblings* have the same
+ * user, name and subscription, like the parts of a client's consumer of several partitions or topics.
  *
  * They may be connected to different nodes, so each pending seek has a marker among the saved cursors. The
  * markers of siblings differ only in the low bits of their keys. A marker stays until its consumer subscribes

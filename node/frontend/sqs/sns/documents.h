@@ -1,5 +1,5 @@
 /* The JSON documents that SNS sends to subscribers, and the headers of the records that hold them. They have
- * no signature (decision 147). All functions are pure. */
+ * no signature. All functions are pure. */
 #ifndef FRONTEND_SQS_SNS_DOCUMENTS_H
 #define FRONTEND_SQS_SNS_DOCUMENTS_H
 
