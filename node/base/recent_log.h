@@ -1,5 +1,4 @@
-/* Reads a logger's ring buffer for remote operators, who may lack the right to read messages (decision 214).
- */
+/* Reads a logger's ring buffer for remote operators, who may lack the right to read messages. */
 #ifndef BASE_RECENT_LOG_H
 #define BASE_RECENT_LOG_H
 

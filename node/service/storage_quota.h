@@ -1,10 +1,11 @@
-/* Storage quotas limit the disk space of the topics and queues that a user owns, over all replicas
- * (docs/decisions/0124-storage-quotas.md).
+/* Storage quotas limit the disk space of the topics and queues that a user owns, over all replicas. The
+ * owner pays instead of the writer, because only those who manage a topic can delete from it.
  *
  * The leader of each log measures it, and reports the changes to all nodes. Every node thus has a table of
  * the logs whose owners have a quota, and the sum for each owner. A leader checks and charges each new batch
  * of a client. The table is by log, so an election neither loses nor doubles a size, and nothing needs to be
- * stored. All functions run on the event loop. */
+ * stored. Leaders reserve no space, because dividing the free space among them would reject writes below the
+ * limit. Concurrent writes can therefore exceed it. All functions run on the event loop. */
 #ifndef SERVICE_STORAGE_QUOTA_H
 #define SERVICE_STORAGE_QUOTA_H
 

@@ -1,4 +1,6 @@
-/* Implements the counts of the scale test. Decision 190 explains why blocks stand for instructions. */
+/* Implements the counts of the scale test. Computation is measured in the blocks of machine code that
+ * valgrind executes, because CPU time varies with the load, and most virtual machines lack hardware counters.
+ * Callgrind counts instructions, but is several times slower, so only --explain uses it. */
 #include "tests/scale/meter.h"
 #include "node/base/assert.h"
 #include <stdio.h>

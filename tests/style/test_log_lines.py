@@ -4,7 +4,7 @@
 A message is the message argument of LOG, LOG_LIMITED or LOG_REJECTION in the sources. If that argument is
 a variable, the strings assigned to it in the same file are used. Debug messages need no entry.
 
-The API and `flotilla doctor --bundle` return the lines of all levels, and empty only the field `detail` (decision 214). The layers
+The API and `flotilla doctor --bundle` return the lines of all levels, and empty only the field `detail`. The layers
 that handle messages and logins may therefore log other text only in the fields that are listed here."""
 import pathlib
 import re

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Checks that a struct tag which a header of node/ defines has no other definition there (decision 176)."""
+"""Checks that a struct tag which a header of node/ defines has no other definition there.
+
+A forward declaration matches every struct with its tag, so the compiler would accept the wrong one."""
 import collections
 import pathlib
 import re

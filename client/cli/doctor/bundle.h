@@ -1,4 +1,5 @@
-/* Collects the archive of `flotilla doctor --bundle` (decision 214). */
+/* Collects the archive of `flotilla doctor --bundle`. It must work while the cluster is broken, so the
+ * command makes only API calls that need no majority, and writes the archive itself. */
 #ifndef CLI_DOCTOR_BUNDLE_H
 #define CLI_DOCTOR_BUNDLE_H
 

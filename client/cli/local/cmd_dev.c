@@ -1,4 +1,5 @@
-/* `flotilla dev`, which runs one open node in the foreground (docs/decisions/0128-dev-and-release.md).
+/* `flotilla dev`, which runs one open node in the foreground. The node has no development mode, so
+ * what works against it also works against a cluster.
  *
  * The node and `flotilla apply` are child processes in their own sessions, and die with this one. All signals
  * that matter are blocked, and the command reads them from one descriptor whenever it waits. */

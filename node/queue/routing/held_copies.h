@@ -1,4 +1,4 @@
-/* The subscription of a deleted user stops, but loses nothing (decision 196). Its copies go to a *held
+/* The subscription of a deleted user stops, but loses nothing. Its copies go to a *held
  * queue*, which is internal and is created for the first of them. Once the subscription has a new author,
  * service/queues/move_tasks/releases.h moves them on and deletes that queue. */
 #ifndef QUEUE_ROUTING_HELD_COPIES_H

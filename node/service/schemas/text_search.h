@@ -1,4 +1,4 @@
-/* Finds plain text in records, and in the JSON of their Avro or Protobuf keys and values (decision 131).
+/* Finds plain text in records, and in the JSON of their Avro or Protobuf keys and values.
  *
  * A worker tests some records in one *pass*. Only the event loop can look up a schema and check the right to
  * it, and only the worker sees the schema ids. A pass therefore notes the ids that it lacks, and is repeated

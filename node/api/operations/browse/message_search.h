@@ -1,5 +1,5 @@
 /* Searches the messages of a queue for plain text. The queue engine knows no schemas, so its leader lists the
- * messages, and a worker of the client's node tests them (decision 131). */
+ * messages, and a worker of the client's node tests them. */
 #ifndef API_OPERATIONS_BROWSE_MESSAGE_SEARCH_H
 #define API_OPERATIONS_BROWSE_MESSAGE_SEARCH_H
 

@@ -1,4 +1,4 @@
-/* The operations that return one node's settings, recent log and metrics (decision 214). */
+/* The operations that return one node's settings, recent log and metrics. */
 #include "node/api/gather.h"
 #include "node/api/operations.h"
 #include "node/api/values.h"

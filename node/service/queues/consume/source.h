@@ -1,5 +1,5 @@
 /* A source pushes messages to one client. It is a receiver, a stream reader or a browser. Each kind has its
- * own options and callbacks, and all are controlled through this interface (decision 175).
+ * own options and callbacks, and all are controlled through this interface.
  *
  * Each call takes effect immediately. Callbacks never run from inside one, and may call any function of the
  * service, including source_close.
