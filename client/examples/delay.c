@@ -1,4 +1,4 @@
-/* Delayed delivery: messages arrive in the order of their due times (docs/queues/schedule.md).
+/* Delayed delivery: messages arrive in the order of their due times (docs/how-to/delays-and-rates.md).
  *
  *     example_delay 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,4 +1,4 @@
-/* Fan-out: one record of a topic reaches the queues of three services (docs/queues/routing.md).
+/* Fan-out: one record of a topic reaches the queues of three services (docs/how-to/routing.md).
  * The topic user.registered must exist.
  *
  *     example_fan_out 127.0.0.1:9192 */

@@ -1,5 +1,5 @@
 /* Delivery guarantees: a queue stores a repeated message once, and delivers a message again if its
- * receiver ends without settling it (docs/queues/guarantees.md).
+ * receiver ends without settling it (docs/how-to/duplicates-and-order.md).
  *
  *     example_guarantees 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,5 +1,5 @@
 /* Load levelling: a queue takes a burst of 400 orders, and delivers 200 per second
- * (docs/queues/schedule.md).
+ * (docs/how-to/delays-and-rates.md).
  *
  *     example_levelling 127.0.0.1:9192 */
 #include <flotilla_queues.h>

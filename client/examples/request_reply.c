@@ -1,5 +1,5 @@
 /* Request-reply: one thread is a service that measures texts, and the other calls it
- * (docs/queues/request-reply.md).
+ * (docs/how-to/request-reply.md).
  *
  *     example_request_reply 127.0.0.1:9192 */
 #include <flotilla_queues.h>

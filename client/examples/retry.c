@@ -1,5 +1,5 @@
 /* Retries and dead letters: a call fails three times, and its dead letter keeps the error
- * (docs/queues/work-queue.md).
+ * (docs/how-to/work-queue.md).
  *
  *     example_retry 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,4 +1,4 @@
-/* Routing: a topic exchange selects queues by routing key (docs/queues/routing.md).
+/* Routing: a topic exchange selects queues by routing key (docs/how-to/routing.md).
  *
  *     example_routing 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,4 +1,4 @@
-/* A work queue: four threads share 100 jobs (docs/queues/work-queue.md).
+/* A work queue: four threads share 100 jobs (docs/how-to/work-queue.md).
  *
  *     example_work_queue 127.0.0.1:9192 */
 #include <flotilla_queues.h>

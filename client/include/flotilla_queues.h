@@ -43,7 +43,8 @@ extern "C" {
  *     filter                          0..1024 chars The receiver gets only the messages that match this filter
  *                                                   (docs/reference/filters.md). The others stay in the queue.
  *     key.affinity          none      none, sticky, Keeps the messages of a key with one receiver, in order
- *                                     balanced      (docs/queues/guarantees.md). The queue's `key-affinity` replaces it.
+ *                                     balanced      (docs/how-to/duplicates-and-order.md). The queue's
+ *                                                   `key-affinity` replaces it.
  *     failover              false     false, true   Only one of the queue's receivers is active in each partition.
  *                                                   All of them must set it. */
 /* clang-format on */

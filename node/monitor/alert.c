@@ -59,7 +59,7 @@ static const struct alert_rule rules[] = {
      "right, or delete the route."},
     {"storage_quota_reached", ALERT_ON_NODE, WARNING, 0, 10000, "how-to/quotas.md#limit-disk-space",
      "Consume or delete the user's messages, or raise the limit, which `flotilla quota list` shows."},
-    {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "queues/policies.md#conflicts",
+    {"policy_conflict", ALERT_ON_QUEUE, WARNING, 0, 10000, "how-to/policies.md#conflicts",
      "Change the policy or its pattern, or give the queue its own value of that setting."},
     {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers. If `flotilla queue describe QUEUE` shows a pause, run `flotilla queue resume "
@@ -73,10 +73,10 @@ static const struct alert_rule rules[] = {
     {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
      "Find the consumer with `flotilla group describe GROUP`, and read its log or restart it. If the alert "
      "names a producer, find its id with `flotilla transaction list`, and abort that transaction."},
-    {"breaker_tripped", ALERT_ON_QUEUE, ERROR, 0, 5000, "queues/work-queue.md#retries-and-dead-letters",
+    {"breaker_tripped", ALERT_ON_QUEUE, ERROR, 0, 5000, "how-to/work-queue.md#retries-and-dead-letters",
      "Read the errors with `flotilla queue dead list QUEUE`, fix the consumers, and run `flotilla queue "
      "resume QUEUE`."},
-    {"queue_state_full", ALERT_ON_QUEUE, WARNING, 30000, 10000, "queues/operations.md#open-messages",
+    {"queue_state_full", ALERT_ON_QUEUE, WARNING, 30000, 10000, "how-to/operate-queues.md#open-messages",
      "Find the consumers that fail or hang with `flotilla queue consumers QUEUE`, and repair or restart "
      "them."},
     {"messages_lost", ALERT_ON_QUEUE, ERROR, 0, 10000, "reference/alerts.md#messages-are-dropped",

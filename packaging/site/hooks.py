@@ -17,7 +17,7 @@ THEME_FILES = {"logo.svg": ROOT / "client/console/icon.svg", "site.css": ROOT / 
 
 # The first matching pattern gives a page its weight in the search. A page without a weight is not indexed.
 SEARCH_WEIGHTS = (
-    (r"how-to/|queues/|tutorials/|concepts|security|files/docker/README", 3),
+    (r"how-to/|tutorials/|concepts|security|files/docker/README", 3),
     (r"internals/|architecture|reference/(disk-format|protocol)|files/CONTRIBUTING", 0.05),
     (r"decisions/|files/", None),
     (r"", 1),

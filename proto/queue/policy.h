@@ -1,5 +1,5 @@
 /* A policy gives settings to the queues and exchanges of a virtual host whose names match its pattern
- * (docs/queues/policies.md). An object has at most one policy and one operator policy: of those that match,
+ * (docs/how-to/policies.md). An object has at most one policy and one operator policy: of those that match,
  * the one with the highest priority, and then with the first name. This module validates policies, and
  * combines them with a queue's own settings. The metadata stores only the policies and the own settings, and
  * every node derives the rest, so a change to these rules changes the format.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test_guides.sh BUILD_DIR: runs the commands and programs of the guides for developers. The guides use different names, so they run
-# concurrently on the one cluster that docs/queues/README.md starts.
+# concurrently on the one cluster that docs/how-to/queues.md starts.
 set -euo pipefail
 PATH=$(realpath "$1"):$PATH
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -10,7 +10,7 @@ trap 'flotilla local destroy --dir "$directory/queues" >/dev/null 2>&1 || true; 
 cd "$directory"
 export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 
-"$run_markdown" <"$root/docs/queues/README.md" >/dev/null
+"$run_markdown" <"$root/docs/how-to/queues.md" >/dev/null
 eval "$(flotilla local env --dir queues)"
 
 # The C programs to which the guides link. test_pika_examples.py runs those in Python.
@@ -27,10 +27,13 @@ cat >examples.md <<'EOF'
     example_levelling "$FLOTILLA_BOOTSTRAP"                      # prints: sent 400 orders
 EOF
 
+guides=(
+    "$root"/docs/how-to/{work-queue,delays-and-rates,routing,duplicates-and-order,request-reply,webhooks,policies}.md
+    "$root"/docs/how-to/{operate-queues,move-from-rabbitmq,move-from-pulsar,groups,share-groups,schemas}.md
+)
 declare -A pids
-for guide in "$root"/docs/queues/*.md "$root"/docs/how-to/{groups,share-groups,schemas}.md examples.md; do
+for guide in "${guides[@]}" examples.md; do
     name=$(basename "$guide")
-    [ "$name" != README.md ] || continue
     timeout 600 "$run_markdown" <"$guide" >"$name.out" 2>&1 &
     pids[$name]=$!
 done

@@ -158,7 +158,7 @@ def test_rights():
 def test_guides():
     script = ""
     for name in ("webhooks", "request-reply"):
-        with open(f"{ROOT}/docs/queues/{name}.md") as file:
+        with open(f"{ROOT}/docs/how-to/{name}.md") as file:
             script += "".join(re.findall(r"```sh\n(.*?)```", file.read(), re.S))
     script = script.replace("8088", str(free_port()))
     with cluster() as c, open(c.directory + "/output", "a+") as output:

@@ -33,7 +33,7 @@ def check_home(tab):
 def check_code_is_not_cut_off(tab):
     for width in 400, 1280:
         tab.page.set_viewport_size({"width": width, "height": 720})
-        for page in "tutorials/python", "queues/work-queue", "how-to/deploy", "index":
+        for page in "tutorials/python", "how-to/work-queue", "how-to/deploy", "index":
             tab.page.goto(f"{tab.url.rstrip('/')}/{page}.html")
             hidden = tab.page.locator("pre > code").evaluate_all("all => all.filter(c => c.scrollWidth > c.clientWidth).length")
             assert hidden == 0, f"{page} cuts off {hidden} blocks of code at a width of {width}"
@@ -50,7 +50,7 @@ def check_navigation(tab):
 
 
 def check_search(tab):
-    for query, guide in ("retry", "queues/work-queue"), ("transactions", "how-to/transactions"), ("compaction", "how-to/topics"):
+    for query, guide in ("retry", "how-to/work-queue"), ("transactions", "how-to/transactions"), ("compaction", "how-to/topics"):
         field = tab.page.get_by_role("textbox", name="Search")
         field.fill(query)
         field.press("End")

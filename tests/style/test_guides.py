@@ -6,7 +6,7 @@ import re
 import sys
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
-GUIDES = ("how-to/*.md", "queues/*.md", "tutorials/*.md", "operations.md", "../docker/README.md")
+GUIDES = ("how-to/*.md", "tutorials/*.md", "../docker/README.md")
 MAX_WORDS = 1500
 MAX_WORDS_BEFORE_CODE = 120
 

@@ -21,7 +21,7 @@ SOURCE_DIRECTORIES = ("client", "docker", "docs", "node", "packaging", "proto", 
 LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$", re.M)
 SOURCE_PATH = re.compile(r"`((?:%s)/[a-z0-9_./-]*|[a-z0-9_][a-z0-9_./-]*\.(?:c|h|def|proto|py|sh|cmake))`"
                          % "|".join(SOURCE_DIRECTORIES))
-DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|manualLink\('|[\"'](?=(?:how-to|queues|reference|tutorials)/))(\w[\w./-]*\.md)(?:#([\w-]+))?")
+DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|manualLink\('|[\"'](?=(?:how-to|reference|tutorials)/))(\w[\w./-]*\.md)(?:#([\w-]+))?")
 DECISIONS = re.compile(r"\b[Dd]ecisions?[\s*#/]+(\d+(?:(?:,|,? and)[\s*#/]+\d+)*)\b")
 
 

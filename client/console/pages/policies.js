@@ -90,7 +90,7 @@ export const Policy = component(({ name }) => {
       <button class="primary" onclick=${() => askToSet(policy.data)}>Edit</button>`)}
     ${whenLoaded(policy, data => html`
       ${data.conflict_count > 0 && html`
-        <p class="note warn">Some queues cannot have one of its values. <a href=${manualLink('queues/policies.md#conflicts')}>About conflicts</a></p>`}
+        <p class="note warn">Some queues cannot have one of its values. <a href=${manualLink('how-to/policies.md#conflicts')}>About conflicts</a></p>`}
       <dl class="figures">
         ${keyFigure('Priority', data.priority)}
         ${keyFigure('Queues', fmt.count(data.queue_count))}

@@ -1,4 +1,4 @@
-"""A RabbitMQ worker that puts its exception's text into the dead letter (docs/queues/work-queue.md).
+"""A RabbitMQ worker that puts its exception's text into the dead letter (docs/how-to/work-queue.md).
 
 The queues labels and labels.dead must exist. The worker runs until Ctrl-C.
 """

@@ -1,4 +1,4 @@
-"""Delayed delivery with a RabbitMQ client (docs/queues/schedule.md)."""
+"""Delayed delivery with a RabbitMQ client (docs/how-to/delays-and-rates.md)."""
 import os
 
 import pika

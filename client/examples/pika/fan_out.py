@@ -1,4 +1,4 @@
-"""Fan-out with a RabbitMQ client: one record of a topic reaches the queues of two services (docs/queues/routing.md)."""
+"""Fan-out with a RabbitMQ client: one record of a topic reaches the queues of two services (docs/how-to/routing.md)."""
 import os
 
 import pika

@@ -1,4 +1,4 @@
-"""Calls the service on the queue uppercase, with direct reply-to (docs/queues/request-reply.md)."""
+"""Calls the service on the queue uppercase, with direct reply-to (docs/how-to/request-reply.md)."""
 import os
 
 import pika

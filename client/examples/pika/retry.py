@@ -1,4 +1,4 @@
-"""Retries with back-off and a dead letter, with a RabbitMQ client (docs/queues/work-queue.md)."""
+"""Retries with back-off and a dead letter, with a RabbitMQ client (docs/how-to/work-queue.md)."""
 import os
 
 import pika

@@ -1,4 +1,4 @@
-"""A subscriber with a temporary queue on a topic exchange (docs/queues/routing.md)."""
+"""A subscriber with a temporary queue on a topic exchange (docs/how-to/routing.md)."""
 import os
 
 import pika

@@ -1,4 +1,4 @@
-"""A work queue with a RabbitMQ client (docs/queues/work-queue.md)."""
+"""A work queue with a RabbitMQ client (docs/how-to/work-queue.md)."""
 import os
 
 import pika

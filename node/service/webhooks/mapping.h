@@ -1,5 +1,5 @@
 /* Maps a message to the headers of an HTTP request, and the response to a settlement
- * (docs/queues/webhooks.md). All functions are pure. */
+ * (docs/how-to/webhooks.md). All functions are pure. */
 #ifndef SERVICE_WEBHOOKS_MAPPING_H
 #define SERVICE_WEBHOOKS_MAPPING_H
 
