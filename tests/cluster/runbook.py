@@ -47,9 +47,9 @@ def command_in(text, start):
 
 
 def guide_in(text):
-    """Returns the content of the first page of the documentation that `text` names."""
+    """Returns the content of the first page of the documentation that `text` names, with each paragraph on one line."""
     with open(os.path.join(os.path.dirname(__file__), "../..", re.search(r"docs/[\w/-]+\.md", text)[0])) as file:
-        return file.read()
+        return re.sub(r"(?<=\S)\n {0,3}(?=\S)", " ", file.read())
 
 
 def wrapper(r, script):

@@ -566,8 +566,8 @@ def provoke_remote_alerts():
 
 
 def write_metrics_page(text):
-    page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
-            "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
+    page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to",
+            "watch. `tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
             "| Metric | Type | Meaning |", "|---|---|---|"]
     kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M))
     meanings = dict(re.findall(r"^# HELP (\S+) (.*)$", text, re.M))

@@ -80,10 +80,10 @@ def cell(result):
 
 
 def write_section(document, marker, render):
-    """Replaces the marked section of a reference document with render(the section's previous lines)."""
+    """Replaces the marked section of a reference document with render(the section's previous lines). A wrapped list item is one line."""
     path = os.path.join(TREE, "docs", "reference", document)
     begin, end = "<!-- %s:begin -->" % marker, "<!-- %s:end -->" % marker
     before, rest = open(path).read().split(begin)
     known, after = rest.split(end)
-    text = "%s%s\n%s\n%s%s" % (before, begin, render(known.splitlines()), end, after)
+    text = "%s%s\n%s\n%s%s" % (before, begin, render(known.replace("\n  ", " ").splitlines()), end, after)
     open(path, "w").write(text)

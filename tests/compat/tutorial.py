@@ -148,7 +148,7 @@ def main():
         return 0
 
     try:
-        needs_release(*re.search(r"(Python|Node|Java) ([\d.]+) or later", page.read_text()).groups())
+        needs_release(*re.search(r"(Python|Node|Java)\s([\d.]+)\sor\slater", page.read_text()).groups())
     except NotInstalled as reason:
         print("skipped:", reason)
         return 77

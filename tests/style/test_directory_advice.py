@@ -47,9 +47,11 @@ def findings():
                 yield f"{path.relative_to(ROOT)}:{line}: '{match[0]}': use a text of {HOME.relative_to(ROOT)}"
 
     for path in sorted((ROOT / "docs/how-to").glob("*.md")):
-        for line, text in enumerate(path.read_text().splitlines(), 1):
-            if (match := DELETES.search(text)) and "data director" in match[0]:
-                yield f"{path.relative_to(ROOT)}:{line}: '{match[0]}': advise moving the directory aside"
+        # A sentence can continue on the next line of its paragraph or list item.
+        for block in re.split(r"\n(?:\n| *- | {4})", path.read_text()):
+            for match in DELETES.finditer(" ".join(block.split())):
+                if "data director" in match[0]:
+                    yield f"{path.relative_to(ROOT)}: '{match[0]}': advise moving the directory aside"
 
 
 sys.exit("\n".join(findings()) or None)

@@ -12,7 +12,7 @@ MAX_WORDS_BEFORE_CODE = 120
 
 
 def guide_problems(text):
-    if re.search(r"decisions/|\b[Dd]ecisions? \d", text):
+    if re.search(r"decisions/|\b[Dd]ecisions?\s+\d", text):
         yield "refers to a decision record; state what the reader needs instead"
     code = re.search(r"^ *```|\n\n {4,}\S", text, re.M)
     if not code or len(text[:code.start()].split()) > MAX_WORDS_BEFORE_CODE:

@@ -12,8 +12,8 @@ PAGE = "docs/reference/limits.md"
 MESSAGE_SIZE = 256
 INTRODUCTION = """# Limits
 
-These are the limits on a node's tables and pools. The largest size of a message or request is on the page of its protocol.
-`tests/style/test_limits.py --write` generates this page from `node/env/limit_table.c`.
+These are the limits on a node's tables and pools. The largest size of a message or request is on the page of
+its protocol. `tests/style/test_limits.py --write` generates this page from `node/env/limit_table.c`.
 
 | Effect | At the limit | Alert |
 |---|---|---|
@@ -29,10 +29,13 @@ These are the limits on a node's tables and pools. The largest size of a message
 | private | Each connection or user has its own table. |
 | one object | Each queue, topic or group has its own table, which only its clients fill. |
 
-The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute after it was reached. With access control it fires above 60%, because a user gets only a [share](shares.md).
+The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute after it was reached. With
+access control it fires above 60%, because a user gets only a [share](shares.md).
 
-`flotilla cluster limits`, `GET /v1/limits` and the console show the usage, and name the users who are at their share. The usage is also in the metrics `flotilla_limit_used`, `flotilla_limit_capacity`, `flotilla_limit_reached_total`
-and `flotilla_limit_near`, which have the label `limit`. The usage is that of the fullest core, partition or connection. For work in flight, it may be the peak of the last 10 to 20 s.
+`flotilla cluster limits`, `GET /v1/limits` and the console show the usage, and name the users who are at
+their share. The usage is also in the metrics `flotilla_limit_used`, `flotilla_limit_capacity`,
+`flotilla_limit_reached_total` and `flotilla_limit_near`, which have the label `limit`. The usage is that of
+the fullest core, partition or connection. For work in flight, it may be the peak of the last 10 to 20 s.
 """
 # These limits raise the alert, but what they count ends soon, so its recent peak is enough.
 SHORT_LIVED = {"AMQP_BUFFERED_BYTES", "CONNECTION_SHARE_SESSIONS", "MESSAGE_COPIES", "QUEUE_TRANSACTION_BYTES", "REPLY_BYTES", "REPUBLISH_BYTES", "TRANSACTION_PARTITIONS",

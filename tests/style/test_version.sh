@@ -18,7 +18,7 @@ check '\n(version|appVersion): ' docker/chart/Chart.yaml
 check '\nversion = "' client/python/pyproject.toml
 check '"version": "' client/typescript/package.json
 check '"Flotilla ' docs/man/*
-check 'Flotilla is at version ' README.md
+check 'Flotilla\sis\sat\sversion\s' README.md
 check '(?s)\A# Changelog.*?\n## (?!Unreleased)' CHANGELOG.md
 check 'flotilla[-:]' docker/README.md docs/how-to/kubernetes.md tests/packaging/{kubernetes_lab,test_kubernetes}.sh
 exit $status

@@ -4,6 +4,7 @@ import argparse
 import json
 import math
 import sys
+import textwrap
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ PAUSES = RESULTS.with_name("pauses.json")
 TREE = RESULTS.parents[3]
 FAULTS = {"kill": "Kill", "stop": "Planned stop", "freeze": "Freeze", "cable": "Pulled cable"}
 CLEARLY_LONGER_S = 1
+PROSE_WIDTH = 110
 BUSY_LOAD_PER_CORE = 4
 BUSY_CPU_SHARE = 0.25
 JVM_WARM_UP_MIN_S = 20
@@ -142,13 +144,19 @@ def store_pauses(fault, result):
 PAGES = {TREE / "README.md": short, TREE / "docs/performance.md": full}
 
 
+def wrapped(content):
+    blocks = content.split("\n\n")
+    return "\n\n".join(block if block.startswith("|") else textwrap.fill(block, PROSE_WIDTH, break_long_words=False, break_on_hyphens=False)
+                       for block in blocks)
+
+
 def replace_section(text, name, content):
     begin, end = (f"<!-- {name}: {edge} -->\n" for edge in ("begin", "end"))
     before, _, rest = text.partition(begin)
     _, found, after = rest.partition(end)
     if not found:
         sys.exit(f"a page lacks the lines {begin.strip()} and {end.strip()}")
-    return f"{before}{begin}\n{content}\n{end}{after}"
+    return f"{before}{begin}\n{wrapped(content)}\n{end}{after}"
 
 
 def rendered(page):
