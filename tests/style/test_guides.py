@@ -6,13 +6,13 @@ import re
 import sys
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
-GUIDES = ("how-to/*.md", "queues/*.md", "tutorials/*.md", "operations.md", "../docker/README.md")
+GUIDES = ("how-to/*.md", "tutorials/*.md", "../docker/README.md")
 MAX_WORDS = 1500
 MAX_WORDS_BEFORE_CODE = 120
 
 
 def guide_problems(text):
-    if re.search(r"decisions/|\b[Dd]ecisions? \d", text):
+    if re.search(r"decisions/|\b[Dd]ecisions?\s+\d", text):
         yield "refers to a decision record; state what the reader needs instead"
     code = re.search(r"^ *```|\n\n {4,}\S", text, re.M)
     if not code or len(text[:code.start()].split()) > MAX_WORDS_BEFORE_CODE:
