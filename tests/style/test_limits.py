@@ -12,22 +12,30 @@ PAGE = "docs/reference/limits.md"
 MESSAGE_SIZE = 256
 INTRODUCTION = """# Limits
 
-These are the limits on a node's tables and pools. The largest size of a message or request is on the page of
-its protocol. `tests/style/test_limits.py --write` generates this page from `node/env/limit_table.c`.
+This page lists the limits on what a cluster stores and on the work that it has in flight. The largest size of
+a message or request is on the page of its protocol. `tests/style/test_limits.py --write` generates this page
+from `node/env/limit_table.c`.
+
+In each table, *Counts* is what the limit measures, and *Per* is the scope in which it is counted. A *core* is
+one of a node's [event loops](sizing.md#cores). A value that is "a share of" a setting is a part of that
+setting, and `flotilla cluster limits` shows the resulting number. *Effect* is what happens at the limit:
 
 | Effect | At the limit | Alert |
 |---|---|---|
 | rejects | Requests fail until something is removed. The error names the limit and the remedy, if the protocol can carry a text. | yes |
 | degrades | No request fails, but work stops or is omitted until something is removed. | yes |
-| waits | Requests wait or get a retriable error. This passes by itself. | no |
+| waits | Requests wait or get a retriable error. The wait ends without an operator. | no |
 | evicts | An entry is dropped, which costs only time or detail. | no |
+
+*Share* is how the limit keeps one user from exhausting it for the others:
 
 | Share | Meaning |
 |---|---|
-| per user | Each user has a [share](shares.md) of what is in use on a node. |
-| per creator | Each user has a share of the stored entries. |
-| private | Each connection or user has its own table. |
-| one object | Each queue, topic or group has its own table, which only its clients fill. |
+| per user | Each user has a [share](shares.md) of the capacity on each node. |
+| per creator | Each stored entry counts against the share of the user who created it. |
+| private | The limit applies to each connection or user separately. |
+| one object | The limit applies to each queue, topic or group separately, so only its own clients can reach it. |
+| none | Users have no shares, for the reason that the row gives. |
 
 The [alert](alerts.md) `limit_near` fires above 80% of a limit, and for a minute after it was reached. With
 access control it fires above 60%, because a user gets only a [share](shares.md).
