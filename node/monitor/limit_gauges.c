@@ -85,7 +85,7 @@ struct limit_gauge *limit_gauges_create(const struct service *s)
                             limit_hits(s->env, id));
         if (has_alert(id))
             metrics_add_gauge(s->metrics, &g->near, "flotilla_limit_near",
-                              "1 if a limit whose effect lasts is nearly used up, or was just reached.",
+                              "1 if a limit that rejects or degrades is nearly or was just reached.",
                               labels, read_near, g);
     }
     return gauges;

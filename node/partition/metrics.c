@@ -214,7 +214,7 @@ void partition_metrics_init(struct partition_metrics *m, struct partition *p, st
         {"flotilla_partition_leader", "1 where this node leads the partition", is_leader},
         {"flotilla_partition_under_replicated", "1 on a leader with replicas out of sync",
          is_under_replicated},
-        {"flotilla_partition_in_flight_bytes", "Proposed and not yet committed", bytes_in_flight},
+        {"flotilla_partition_in_flight_bytes", "Bytes proposed and not yet committed", bytes_in_flight},
         {"flotilla_partition_open_transactions", "Transactions that have records and no marker",
          open_transactions},
         {"flotilla_partition_stable_offset_lag", "High watermark minus the last stable offset",

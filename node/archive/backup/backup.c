@@ -151,7 +151,7 @@ static void add_metrics(struct backup *b)
     metrics_add_gauge(m, &b->metrics[0], "flotilla_backup_lag_seconds",
                       "How long acknowledged writes may be missing from the archive.", "", read_lag, b);
     metrics_add_gauge(m, &b->metrics[11], "flotilla_backup_healthy_lag_seconds",
-                      "The lag of the partitions that are not stale.", "", read_healthy_lag, b);
+                      "The backup lag of the partitions that are not stale.", "", read_healthy_lag, b);
     metrics_add_gauge(m, &b->metrics[12], "flotilla_backup_stale_partitions",
                       "Partitions that the last attempt could not archive.", "", read_stale, b);
     metrics_add_gauge(m, &b->metrics[1], "flotilla_backup_behind",

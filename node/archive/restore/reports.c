@@ -293,7 +293,7 @@ void reports_start(struct restore *r)
 {
     struct metrics *m = r->options.metrics;
     metrics_add_gauge(m, &r->metrics[0], "flotilla_standby_lag_seconds",
-                      "How long ago every node of the standby had all that the archive had.", "", read_lag,
+                      "Time since all nodes of the standby were up to date with the archive.", "", read_lag,
                       r);
     metrics_add_gauge(m, &r->metrics[1], "flotilla_restore_done_bytes",
                       "What the nodes of a restore or a standby have downloaded, together.", "", read_done,

@@ -346,7 +346,7 @@ struct eraser *eraser_create(const struct eraser_options *options)
                       "Data that was deleted longer ago than this is in none of the node's files", "",
                       read_lag, e);
     metrics_add_gauge(e->node->metrics, &e->overdue, "flotilla_erasure_overdue",
-                      "1 if that lag exceeds erasure-deadline", "", read_overdue, e);
+                      "1 if the erasure lag exceeds erasure-deadline", "", read_overdue, e);
     env_timer_start(e->node->env, &e->timer, options->check_ms * NS_PER_MS, on_timer);
     return e;
 }
