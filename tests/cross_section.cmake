@@ -2,7 +2,7 @@
 # Every layer and every protocol needs a row.
 
 function(cross_section folder first_test)
-  set_property(TEST ${first_test} ${ARGN} APPEND PROPERTY LABELS cross_section)
+  set(CROSS_SECTION ${CROSS_SECTION} ${first_test} ${ARGN} PARENT_SCOPE)
   set(covered ${covered} ${folder} PARENT_SCOPE)
 endfunction()
 

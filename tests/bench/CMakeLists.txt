@@ -1,0 +1,72 @@
+# Micro-benchmarks (tests/bench/bench_NAME.c). Their tests check only that they still run.
+add_executable(bench_proto bench_proto.c)
+target_link_libraries(bench_proto PRIVATE proto base)
+test(bench/proto COMMAND bench_proto 0.01)
+add_executable(bench_storage bench_storage.c)
+target_link_libraries(bench_storage PRIVATE storage)
+test(bench/storage COMMAND bench_storage 0.1)
+add_executable(bench_consensus bench_consensus.c ${TESTS}/unit/consensus/helper_cluster.c)
+target_include_directories(bench_consensus PRIVATE ${TESTS}/unit/consensus)
+target_link_libraries(bench_consensus PRIVATE consensus)
+test(bench/consensus COMMAND bench_consensus 0.1)
+add_executable(bench_groups bench_groups.c)
+target_link_libraries(bench_groups PRIVATE test_support)
+test(bench/groups COMMAND bench_groups 0.2 10)
+
+file(GLOB BENCH_SUPPORT_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.c)
+add_library(bench_support STATIC ${BENCH_SUPPORT_SOURCES} host.c ${TESTS}/cluster/support/scrape.c ${TESTS}/cluster/support/users.c)
+target_link_libraries(bench_support PUBLIC cli PkgConfig::CURL)
+
+# The cluster benchmark finds flotillad in its own directory.
+file(GLOB_RECURSE BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/*.c)
+add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} raw_producer.c ${TESTS}/cluster/support/raw.c)
+target_link_libraries(bench_cluster PRIVATE bench_support consumer_workload)
+set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_dependencies(bench_cluster sync_meter)
+test(bench/produce LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster produce --one-in-flight --duration 200ms)
+test(bench/failover LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster failover --kills 1)
+test(bench/background LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster background --fill 16MiB)
+test(bench/security LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
+test(bench/growth LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster growth --fill 16MiB)
+test(bench/scaling LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster scaling --cores 1,2 --duration 500ms --rate 1000)
+test(bench/trace LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster trace --fill 16MiB --rounds 0)
+
+add_executable(bench_large_cluster bench_large_cluster.c)
+target_link_libraries(bench_large_cluster PRIVATE test_support)
+set_target_properties(bench_large_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+test(bench/large_cluster SIMULATED COMMAND bench_large_cluster 20 300)
+test(bench/most_hosts LONG SIMULATED COMMAND bench_large_cluster 128 128)
+test(bench/many_cores LONG SIMULATED COMMAND bench_large_cluster 17 136 8)
+
+# The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
+if(RABBITMQ_FOUND)
+  file(GLOB BENCH_QUEUES_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/queues/*.c)
+  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} cluster/steady/nodes.c)
+  target_link_libraries(bench_queues PRIVATE bench_support PkgConfig::RABBITMQ)
+  set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  test(bench/queues LONG HEAVY NEEDS bench_queues flotillad
+       COMMAND queues/with_perftest.sh ${BUILD} --duration 2s --jvm-warm-up 1s --no-warm-up --queues 5 --kills 1 --delayed 100000)
+  test(bench/rabbitmq LONG ALONE NEEDS bench_queues flotillad COMMAND compare/rabbitmq --build ${BUILD} --seconds 2 --warm-up 1)
+endif()
+
+test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND features/run --build ${BUILD} --smoke)
+test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
+     COMMAND backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)
+test(bench/size LONG HEAVY NEEDS flotillad COMMAND size/run ${BUILD} --scale 0.01)
+test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND nats/run --build ${BUILD} --seconds 0.3)
+foreach(name jms pulsar)
+  test(bench/${name} LONG HEAVY NEEDS ${PROGRAMS} sync_meter COMMAND brokers/run ${name} --build ${BUILD} --seconds 0.3 --warm-up 0)
+endforeach()
+
+# The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
+if(RDKAFKA_FOUND)
+  add_executable(bench_kafka bench_kafka.c kafka_client.c kafka_consume.c
+                             kafka_failover.c host.c kafka_stub.c sample_batch.c)
+  target_link_libraries(bench_kafka PRIVATE PkgConfig::RDKAFKA proto Threads::Threads)
+  set_target_properties(bench_kafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  test(bench/kafka LONG ALONE NEEDS ${PROGRAMS} bench_kafka COMMAND compare/kafka --build ${BUILD} --seconds 1 --warm-up 1)
+endif()
+add_executable(bench_protocols bench_protocols.c raw_producer.c host.c sample_batch.c
+                               ${TESTS}/cluster/support/raw.c)
+target_link_libraries(bench_protocols PRIVATE flotilla_client proto)
+set_target_properties(bench_protocols PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -1,0 +1,6 @@
+test(differential/exemptions COMMAND test_exemptions.py)
+client_test(differential/kafka run)
+client_test(differential/kafka_faults kafka/run)
+client_test(differential/nats nats/run)
+client_test(differential/pulsar pulsar/run)
+client_test(differential/rabbitmq amqp/run)

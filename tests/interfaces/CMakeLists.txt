@@ -1,0 +1,13 @@
+# The interfaces that 1.x keeps compatible: see interfaces/check.py.
+add_executable(interface_tables tables.c)
+target_link_libraries(interface_tables PRIVATE cli)
+target_link_options(interface_tables PRIVATE -Wl,--wrap=cli_parse)
+file(GLOB baselines CONFIGURE_DEPENDS baselines/*.txt)
+foreach(baseline ${baselines})
+  get_filename_component(name ${baseline} NAME_WE)
+  set(options NEEDS ${PROGRAMS} flotilla_shared interface_tables)
+  if(name STREQUAL json_output)
+    list(APPEND options LONG)
+  endif()
+  test(interfaces/${name} ${options} COMMAND check.py ${BUILD} ${name})
+endforeach()

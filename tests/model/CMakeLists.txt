@@ -1,0 +1,1 @@
+test(model/archive LONG COMMAND test_archive.sh)

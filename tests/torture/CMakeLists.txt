@@ -1,0 +1,45 @@
+# The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
+if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
+  add_library(torture_checkers STATIC commits.c kafka_verifier.c pause.c queues/queue_verifier.c
+                                      bank/verifier.c)
+  target_link_libraries(torture_checkers PUBLIC fault_workload)
+  foreach(driver librdkafka bank)
+    add_executable(torture_${driver} drivers/${driver}.c drivers/common.c)
+    target_include_directories(torture_${driver} PRIVATE ${PROJECT_SOURCE_DIR})
+    target_link_libraries(torture_${driver} PRIVATE PkgConfig::RDKAFKA Threads::Threads)
+  endforeach()
+  add_library(torture_clients STATIC clients.c driver.c kafka_client.c monitor.c
+                                     pause_table.c probes.c
+                                     queues/amqp_client.c queues/java_amqp.c queues/queues.c
+                                     bank/bank.c bank/bookkeeper.c bank/teller.c)
+  target_link_libraries(torture_clients PUBLIC cluster_harness torture_checkers PkgConfig::RABBITMQ)
+  add_executable(torture main.c disks.c guests.c hosts.c network.c operator.c)
+  add_executable(torture_pauses single_faults.c hosts.c)
+  configure_file(drivers/probes.py ${CMAKE_BINARY_DIR}/torture_probes.py COPYONLY)
+  add_executable(replace_nodes replace_nodes.c)
+  add_executable(change_cores change_cores.c)
+  add_executable(power_cut power_cut.c)
+  add_executable(rolling_upgrade rolling_upgrade.c)
+  foreach(program torture torture_pauses replace_nodes change_cores power_cut rolling_upgrade)
+    target_link_libraries(${program} PRIVATE torture_clients cluster_harness)
+    add_dependencies(${program} flotillad flotilla disk_fault torture_librdkafka torture_bank)
+  endforeach()
+  set_target_properties(torture torture_pauses replace_nodes change_cores power_cut rolling_upgrade torture_librdkafka torture_bank
+                        PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  test(cluster/torture LONG ALONE COMMAND torture --open 1)
+  test(cluster/torture_cores LONG ALONE COMMAND torture --open --cores 2 1)
+  test(cluster/torture_java LONG ALONE NEEDS torture torture_pauses COMMAND campaign.sh ${BUILD} --programs ${BUILD} 3)
+  test(bench/pauses LONG ALONE NEEDS torture_pauses COMMAND ${TESTS}/bench/pauses.py ${BUILD} --load-seconds 2 --attack-seconds 1)
+  test(cluster/replace_nodes LONG ALONE COMMAND replace_nodes)
+  test(cluster/change_cores LONG ALONE COMMAND change_cores)
+  test(cluster/power_cut LONG ALONE COMMAND power_cut)
+  test(cluster/rolling_upgrade LONG ALONE NEEDS rolling_upgrade flotillad_next COMMAND with_java.sh ${BUILD}/rolling_upgrade)
+endif()
+
+add_executable(torture_libflotilla client_pauses/drivers/libflotilla.c)
+target_link_libraries(torture_libflotilla PRIVATE flotilla_client Threads::Threads)
+set_target_properties(torture_libflotilla PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+foreach(fault kill stop freeze cable)
+  test(cluster/client_pauses_${fault} LONG HEAVY NEEDS flotillad torture_libflotilla
+       COMMAND client_pauses/run --build ${BUILD} --only ${fault})
+endforeach()
