@@ -1,5 +1,5 @@
 # Prometheus rules for a Flotilla cluster whose nodes are scraped (port 9392, /metrics) by a job named flotilla.
-# The runbook is in docs/how-to/monitor.md. tests/cluster/test_alerts.py triggers each rule on a real cluster.
+# The runbook is in docs/how-to/monitor.md. tests/cluster/monitoring/test_alerts.py triggers each rule on a real cluster.
 # node/monitor/alert_metrics.c pairs each rule with the built-in alerts for the same fault.
 groups:
   - name: flotilla

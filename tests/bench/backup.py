@@ -33,13 +33,11 @@ parser.add_argument("--directory", action="store_true", help="measure the cost w
 parser.add_argument("--json", action="store_true", help="print one line of JSON for each figure")
 options = parser.parse_args()
 
-sys.dont_write_bytecode = True
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path += [os.path.join(HERE, "..", "cluster"), os.path.join(HERE, "features")]
-from test_http_api import cluster, eventually  # noqa: E402
-import s3_server  # noqa: E402
-from install import NotInstalled  # noqa: E402
-from report import Report, Target  # noqa: E402
+from bench.features.report import Report, Target
+from support import s3_server
+from support.cluster import cluster
+from support.install import NotInstalled
+from support.wait import wait_until
 
 SKIPPED, PATIENCE_S, DOWNLOADS = 77, 600, 8
 HISTORY_PARTITIONS, LOCAL_SHARE, SEEKS, BUCKET_DELAY_S = 3, 0.05, 30, 0.03
@@ -51,15 +49,10 @@ def site(url=None, *more, nodes=3):
                    *([f"--node-option=--archive-interval={options.interval}"] if options.interval else []))
 
 
-def ask(c, *command):
-    """Ignores the exit status, with which a status command reports that it is behind."""
-    return json.loads(subprocess.run(["flotilla", *command, "--json"], env=c.environment, stdout=subprocess.PIPE).stdout)
-
-
 def await_backup(c):
     """Returns when the archive has everything that was acknowledged before the call."""
     now_ms = time.time() * 1000
-    eventually(lambda: (s := ask(c, "backup", "status"))["time_ms"] - s.get("lag_ms", s["time_ms"]) > now_ms, PATIENCE_S)
+    wait_until(lambda: (s := c.tool_json("backup", "status"))["time_ms"] - s.get("lag_ms", s["time_ms"]) > now_ms, timeout_s=PATIENCE_S)
 
 
 def create_topic(c, name, partitions, *settings):
@@ -108,7 +101,7 @@ def measure_loss():
             await_backup(c)
             ages, end = [], time.monotonic() + options.seconds
             while time.monotonic() < end:
-                newest_ms = ask(c, "backup", "list", "--count", "1")["newest_ms"]
+                newest_ms = c.tool_json("backup", "list", "--count", "1")["newest_ms"]
                 ages.append(time.time() - newest_ms / 1000)
                 time.sleep(0.2)
     report.add(US, "data lost with the site, at worst", max(ages), "s", Target("at most", 15))
@@ -169,7 +162,7 @@ def measure_restore():
     with site(s3.url("restore")) as c:
         create_topic(c, "data", 12)
         fill(c, "data")
-        size = ask(c, "backup", "status")["bytes"]
+        size = c.tool_json("backup", "status")["bytes"]
     download_rate = download("restore/data/")
     for nodes in (1, 3):
         with site(nodes=nodes) as c:
@@ -188,7 +181,7 @@ def measure_promotion():
             await_backup(primary)
     with site(s3.url("promotion")) as standby:
         standby.tool("standby", "start")
-        eventually(lambda: ask(standby, "standby", "status").get("restore_point_ms", 0) > now_ms, PATIENCE_S)
+        wait_until(lambda: standby.tool_json("standby", "status").get("restore_point_ms", 0) > now_ms, timeout_s=PATIENCE_S)
         start = time.monotonic()
         standby.tool("standby", "promote")
         standby.tool("produce", "load", "first", "--timeout", "120s")
@@ -201,21 +194,21 @@ def sum_metric(addresses, name):
 
 
 def history(c):
-    return ask(c, "topic", "describe", "history")["partition_details"]
+    return c.tool_json("topic", "describe", "history")["partition_details"]
 
 
 def await_eviction(c, local_bytes):
-    eventually(lambda: sum(partition["size_bytes"] for partition in history(c)) <= local_bytes, PATIENCE_S)
+    wait_until(lambda: sum(partition["size_bytes"] for partition in history(c)) <= local_bytes, timeout_s=PATIENCE_S)
 
 
 def replace_disk(c, subject):
     c.local("kill", "3")
-    eventually(lambda: all(partition["in_sync"] and 3 not in partition["in_sync"] for partition in history(c)), PATIENCE_S)
+    wait_until(lambda: all(partition["in_sync"] and 3 not in partition["in_sync"] for partition in history(c)), timeout_s=PATIENCE_S)
     shutil.rmtree(c.directory + "/node-3/data")
     os.sync()
     start = time.monotonic()
     c.local("restart", "3")
-    eventually(lambda: all(3 in partition["in_sync"] for partition in history(c)), PATIENCE_S)
+    wait_until(lambda: all(3 in partition["in_sync"] for partition in history(c)), timeout_s=PATIENCE_S)
     report.add(subject, "replacement of a node", time.monotonic() - start, "s", Target("at most", 0.1, is_ratio=True))
     report.add(subject, "  copied", sum_metric(c.addresses[2:], "flotilla_raft_catchup_bytes_total") / 1e6, "MB")
 
@@ -225,7 +218,7 @@ def restart(c, endpoint):
     c.local("stop")
     with mock.patch.dict(os.environ, AWS_ENDPOINT_URL_S3=endpoint):
         c.local("start")
-    eventually(lambda: ask(c, "cluster", "status")["healthy"], PATIENCE_S)
+    wait_until(lambda: c.tool_json("cluster", "status")["healthy"], timeout_s=PATIENCE_S)
 
 
 def replay(c, name, download_rate, is_done=lambda: True):

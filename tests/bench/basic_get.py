@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures basic.get with its acknowledgement, from one pika client, against three local nodes and one RabbitMQ node.
 
-usage: tests/bench/basic_get.py [BUILD_DIRECTORY]
+usage: ./run script tests/bench/basic_get.py [BUILD_DIRECTORY]
 """
 import os
 import statistics
@@ -9,13 +9,11 @@ import sys
 import time
 from pathlib import Path
 
-sys.dont_write_bytecode = True  # Keep the source tree clean.
-TREE = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TREE / "tests" / "compat"), str(TREE / "tests" / "compat" / "amqp")]
+from compat import harness
+from compat.amqp import rabbitmq
+from support import install
 
-import harness  # noqa: E402
-import install  # noqa: E402
-import rabbitmq  # noqa: E402
+TREE = Path(__file__).resolve().parents[2]
 
 MESSAGES = 2000
 

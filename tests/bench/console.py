@@ -4,7 +4,6 @@ open page adds to the busiest node, as a percentage of one core."""
 import argparse
 import glob
 import json
-import os
 import pathlib
 import sys
 import time
@@ -16,10 +15,10 @@ parser.add_argument("--seconds", type=float, default=10, help="for each page")
 parser.add_argument("--json", action="store_true")
 options = parser.parse_args()
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from browser import console
-from test_http_api import Client, cluster, eventually
+from support.browser import console
+from support.cluster import cluster
+from support.http_api import Client
+from support.wait import wait_until
 
 IDLE_PERCENT = 3
 WAL_CHECKPOINT_MS = 100
@@ -43,7 +42,7 @@ def fill(c):
     for number in range(10):
         print(f"creating topic {number + 1} of 10", file=sys.stderr)
         c.tool("topic", "create", f"orders-{number}", "--partitions", str(options.partitions // 10), "--timeout", "2min")
-        eventually(lambda: api("GET", "/cluster").get("leaderless") == 0)
+        wait_until(lambda: api("GET", "/cluster").get("leaderless") == 0)
     c.tool("produce", "orders-0", "--key-separator", ":", input="".join(f"{n}:order {n}\n" for n in range(10000)))
     c.tool("group", "reset", "billing", "--topic", "orders-0", "--to", "beginning")
     c.tool("queue", "create", "mail")

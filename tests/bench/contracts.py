@@ -3,10 +3,8 @@
 within a round, and each figure is the median of the rounds. CPU time is the total of the nodes."""
 import argparse
 import json
-import os
 import statistics
 import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -17,9 +15,7 @@ parser.add_argument("--rounds", type=int, default=7)
 parser.add_argument("--json", action="store_true")
 options = parser.parse_args()
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from test_http_api import cluster
+from support.cluster import cluster
 
 LEVELS = ("none", "id", "payload")
 ORDER = {"id": 1234567, "customer": "customer-4711", "address": "12 Harbour Road, Portsmouth",

@@ -6,7 +6,6 @@ import base64
 import contextlib
 import gzip
 import json
-import os
 import re
 import socket
 import struct
@@ -23,12 +22,11 @@ parser.add_argument("--only", choices=["faults", "load", "hostile"])
 parser.add_argument("--json", action="store_true")
 options = parser.parse_args()
 
-sys.dont_write_bytecode = True
 sys.argv[1] = options.build
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", path) for path in ("cluster", "torture/drivers")]
-import probes
-from protocol_client import crc32c, varint, zigzag
-from test_http_api import Client, cluster
+from support.cluster import cluster
+from support.http_api import Client
+from support.protocol_client import crc32c, varint, zigzag
+from torture.drivers import probes
 
 KAFKA = 3  # The offset of the port.
 

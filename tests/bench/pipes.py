@@ -14,9 +14,7 @@ parser.add_argument("--messages", type=int, default=1000000)
 parser.add_argument("--json", action="store_true")
 options = parser.parse_args()
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from test_http_api import cluster
+from support.cluster import cluster
 
 LINES_PER_ORDER = 10
 # The step of each pipe, the number of its outputs, and its target in messages per second.

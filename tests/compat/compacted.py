@@ -11,7 +11,7 @@ import socket
 import struct
 import time
 
-from secure import Process, check, wait_for
+from compat.secure import Process, check, wait_until
 
 FETCH = 1
 # Each text is one batch, with one key per letter. An upper-case letter is a tombstone, and a dash
@@ -61,7 +61,7 @@ def run(cluster, command, limitations):
     for number, keys in enumerate([*BATCHES, "-"]):
         produce(keys, *(["--transactional-id", topic] if number == 1 else []))
     configure("cleanup.policy=compact", "delete.retention.ms=0", "max.compaction.lag.ms=100")
-    wait_for(is_cleaned, lambda: "the batches have %s records" % record_counts(cluster, topic))
+    wait_until(is_cleaned, lambda: "the batches have %s records" % record_counts(cluster, topic))
     configure("cleanup.policy=delete")  # Another pass would remove the empty batch and the next marker.
     with Process([*command, "consume", topic, topic], cluster.environment) as consumer:
         consumer.receive(set(table.values()))

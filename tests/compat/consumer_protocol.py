@@ -9,10 +9,12 @@ If COMPAT_ASSIGNOR names an assignor, the member uses the classic protocol. COMP
 import collections
 import contextlib
 import json
-import os
 import subprocess
 import tempfile
 import time
+
+from support.tool import flotilla
+from support.wait import attempts
 
 PARTITIONS, RECORDS_PER_ROUND, TIMEOUT_S = 6, 60, 90
 
@@ -60,8 +62,7 @@ class Group(contextlib.AbstractContextManager):
         self.events.close()
 
     def flotilla(self, *words, **options):
-        return subprocess.run(["flotilla", *words], env=self.environment, check=True, stdout=subprocess.PIPE, text=True,
-                              **options).stdout
+        return flotilla(*words, env=self.environment, **options)
 
     def start(self, name, command, **variables):
         with open(self.events.name, "ab") as output:
@@ -84,16 +85,17 @@ class Group(contextlib.AbstractContextManager):
         del self.members[name]
 
     def wait_for(self, condition, description):
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
+        def describe():
+            return "%s; the owners are %s" % (description, self.model.owners)
+
+        for _ in attempts(describe, timeout_s=TIMEOUT_S, interval_s=0.01, error=Failure):
             *lines, self.unread = (self.unread + self.reader.read()).split("\n")
             for line in lines:
                 self.model.apply(*line.split())
             if condition():
                 return
-            if time.monotonic() > deadline or any(p.poll() is not None for p in self.members.values()):
-                raise Failure("%s; the owners are %s" % (description, self.model.owners))
-            time.sleep(0.01)
+            if any(p.poll() is not None for p in self.members.values()):
+                raise Failure(describe())
 
     def is_balanced(self):
         shares = collections.Counter(self.model.owners.values())

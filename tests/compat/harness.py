@@ -11,10 +11,8 @@ import tempfile
 import threading
 import time
 
-from install import TREE
-
-sys.path.append(os.path.join(TREE, "tests", "cluster"))
-from ports import free_port  # noqa: E402, F401
+from support.install import TREE
+from support.tool import flotilla, local_environment
 
 CLIENT_TIMEOUT_S = 1500  # Only for a hang. Kafka's tools start dozens of JVMs, which takes minutes on a busy machine.
 
@@ -29,16 +27,13 @@ class Cluster:
         # Some scenarios write records with old timestamps, which retention would delete before they are read.
         self.local("start", "--nodes", str(nodes), "--node-option", "--retention-check=" + retention_check,
                    "--node-option", "--cleaner-check=200ms", *options)
-        evaluated = subprocess.check_output(["sh", "-c", self.local("env") + "env -0"], env=self.environment, text=True)
-        self.environment = dict(variable.split("=", 1) for variable in evaluated.split("\0")[:-1])
+        self.environment = local_environment(os.path.join(self.directory, "c"), self.environment)
 
     def local(self, command, *more):
-        return subprocess.run(["flotilla", "local", command, *more, "--dir", os.path.join(self.directory, "c")],
-                              env=self.environment, check=True, stdout=subprocess.PIPE, text=True).stdout
+        return self.flotilla("local", command, *more, "--dir", os.path.join(self.directory, "c"))
 
     def flotilla(self, *words, **options):
-        return subprocess.run(["flotilla", *words], env=self.environment, check=True, stdout=subprocess.PIPE, text=True,
-                              **options).stdout
+        return flotilla(*words, env=self.environment, **options)
 
     def destroy(self):
         self.local("stop", "--now")

@@ -1,6 +1,7 @@
 """Supports scenarios that are written once and control a small program for each client.
 
 The program reads lines "ID COMMAND WORD...", runs them concurrently, and prints "ID ok WORD..." or "ID error TEXT"."""
+import functools
 import itertools
 import queue
 import re
@@ -9,18 +10,14 @@ import threading
 import time
 import traceback
 
-from secure import Failure, Process, check
+from compat.secure import Failure, Process, check
+from support.wait import attempts
 
 TIMEOUT_S = 70
 numbers = itertools.count()
 
 
-def until_timeout(describe):
-    """Yields without end, but fails with describe() after TIMEOUT_S."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline:
-        yield
-    raise Failure(describe())
+until_timeout = functools.partial(attempts, timeout_s=TIMEOUT_S, interval_s=0, error=Failure)
 
 
 def same(actual, expected):

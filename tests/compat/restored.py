@@ -11,8 +11,8 @@ import tempfile
 import time
 import urllib.request
 
-from harness import Cluster
-from secure import Process, check, wait_for
+from compat.harness import Cluster
+from compat.secure import Process, check, wait_until
 
 KEPT = ["kept-%d" % i for i in range(5)]
 IDLE_S = 2
@@ -26,7 +26,7 @@ def await_restore_point(environment):
         status = json.loads(subprocess.run(["flotilla", "backup", "status", "--json"], env=environment, stdout=subprocess.PIPE).stdout)
         return now_ms - status.get("lag_ms", now_ms)
     wanted_ms = time.time() * 1000 + 1000
-    wait_for(lambda: archived_until_ms() > wanted_ms, lambda: "the backup has no new restore point")
+    wait_until(lambda: archived_until_ms() > wanted_ms, lambda: "the backup has no new restore point")
 
 
 @contextlib.contextmanager
@@ -69,7 +69,7 @@ def check_no_lag(cluster, command, topic):
     """The coordinator learns the skips a few seconds after its start."""
     def lag():
         return subprocess.run([*command, "lag", topic, FINISHED_GROUP], env=cluster.environment, stdout=subprocess.PIPE, text=True).stdout.strip()
-    wait_for(lambda: lag() == "0", lambda: "kafka-consumer-groups shows the lag %r" % lag())
+    wait_until(lambda: lag() == "0", lambda: "kafka-consumer-groups shows the lag %r" % lag())
 
 
 def run(cluster, command, topic):

@@ -25,7 +25,9 @@ import tempfile
 import threading
 import time
 
-from issuer import HttpsServer, Issuer
+from support.issuer import HttpsServer, Issuer
+from support.tool import run_tool
+from support.wait import waiter
 
 FEATURES = "scram sha-512 plain host-name password forbidden revoke restart renew certificate oauth acls users quotas".split()
 TIMEOUT_S = 120
@@ -84,11 +86,7 @@ def check(condition, message):
         raise Failure(message)
 
 
-def wait_for(condition, describe):
-    end = time.monotonic() + TIMEOUT_S
-    while not condition():
-        check(time.monotonic() < end, describe())
-        time.sleep(0.1)
+wait_until = waiter(timeout_s=TIMEOUT_S, interval_s=0.1, error=Failure)
 
 
 class Process(contextlib.AbstractContextManager):
@@ -119,7 +117,7 @@ class Process(contextlib.AbstractContextManager):
     def wait_until(self, condition, what):
         def describe():
             return "%s: %s" % (what, self.messages())
-        wait_for(lambda: condition() or not self.reader.is_alive(), describe)
+        wait_until(lambda: condition() or not self.reader.is_alive(), describe)
         check(condition(), describe())
 
     def expect(self, pattern):
@@ -156,9 +154,7 @@ class SecureCluster:
         self.numbers = itertools.count()
 
     def flotilla(self, *words):
-        done = subprocess.run(["flotilla", *words], env=self.environment, capture_output=True, text=True)
-        check(done.returncode == 0, "flotilla %s: %s" % (" ".join(words), done.stderr))
-        return done.stdout
+        return run_tool(*words, env=self.environment, error=Failure).stdout
 
     def restart(self, node):
         self.local("kill", str(node))
@@ -331,7 +327,7 @@ class Client:
                                "-t", topic, "-v", "-v", "-X", "message.timeout.ms=10000"], input=value, text=True, capture_output=True).stderr
 
     def expect_probe(self, text, *arguments):
-        wait_for(lambda: text in self.probe(*arguments), lambda: "no '%s': %s" % (text, self.probe(*arguments)))
+        wait_until(lambda: text in self.probe(*arguments), lambda: "no '%s': %s" % (text, self.probe(*arguments)))
 
     def administer(self):
         cluster, features = self.cluster, CLIENTS[self.name][1].split()
@@ -413,7 +409,7 @@ class Client:
             def most_logins_on_a_connection():
                 addresses = [(e["node"], e["address"]) for e in self.cluster.logins(name) if e["verdict"] == "ok"]
                 return max(collections.Counter(addresses).values(), default=0)
-            wait_for(lambda: most_logins_on_a_connection() >= 3, lambda: "no connection was renewed twice")
+            wait_until(lambda: most_logins_on_a_connection() >= 3, lambda: "no connection was renewed twice")
         acked = {int(value) for value in producer.values("acked")}
         check(len(acked) == max(acked) + 1, "%d records failed" % (max(acked) + 1 - len(acked)))
 

@@ -17,7 +17,7 @@ import subprocess
 import threading
 import time
 
-from secure import Process, check, wait_for
+from compat.secure import Process, check, wait_until
 
 PARTITIONS = 3
 TRANSACTIONS_BETWEEN_FAULTS = 5
@@ -80,7 +80,7 @@ class Scenario(contextlib.ExitStack):
             self.supervise()
             return set(self.committed) <= set(self.read(topic))
 
-        wait_for(is_complete, lambda: "committed records are missing")
+        wait_until(is_complete, lambda: "committed records are missing")
         records = self.read(topic)
         check(not set(records) & set(self.aborted), "aborted records are visible")
         check(by_partition(records) == by_partition(self.committed), "records are repeated or out of order")
@@ -141,7 +141,7 @@ class Scenario(contextlib.ExitStack):
             return self.copier.lines.count("copied") >= TRANSACTIONS_BETWEEN_FAULTS + (before if self.copier is copier else 0)
 
         copier, before = self.copier, self.copier.lines.count("copied")
-        wait_for(has_progressed, lambda: "no transaction commits: " + self.copier.messages())
+        wait_until(has_progressed, lambda: "no transaction commits: " + self.copier.messages())
 
     @contextlib.contextmanager
     def feeding(self):

@@ -18,10 +18,9 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 
-sys.dont_write_bytecode = True
-from install import NotInstalled, needs_release
+from support.install import NotInstalled, needs_release
+from support.wait import attempts
 
 TUTORIALS = pathlib.Path(__file__).resolve().parents[2] / "docs" / "tutorials"
 FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)(?: -->)?\n")
@@ -51,11 +50,10 @@ def matches(shown, output):
 
 
 def wait_for(is_expected, read, shown, patient=True):
-    deadline = time.monotonic() + TIMEOUT_S
-    while not is_expected(output := read()):
-        if not patient or time.monotonic() > deadline:
-            sys.exit(f"FAILED: the page shows\n{shown}\nbut the output is\n{output}")
-        time.sleep(0.2)
+    limit = {"timeout_s": TIMEOUT_S, "interval_s": 0.2} if patient else {"polls": 1}
+    for _ in attempts(lambda: f"FAILED: the page shows\n{shown}\nbut the output is\n{output}", error=SystemExit, **limit):
+        if is_expected(output := read()):
+            return
 
 
 def run(command, shown):

@@ -10,8 +10,7 @@ import os
 import subprocess
 import sys
 
-sys.dont_write_bytecode = True
-from zipkin_server import Zipkin, spans, wait_for_traces
+from compat.zipkin_server import Zipkin, spans, wait_for_traces
 
 BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP"]
 SECURITY = os.environ.get("COMPAT_SECURITY")

@@ -5,7 +5,7 @@ import subprocess
 import time
 import urllib.request
 
-from harness import free_port
+from support.ports import free_port
 
 WAIT_S = 600  # Only for a hang. The server can start slowly on a busy machine.
 # The server exits unless RabbitMQ's client has parsed the first frame within a fixed 5 s. To verify that parser, the JVM

@@ -3,13 +3,10 @@ import contextlib
 import re
 import socket
 import subprocess
-import sys
-import time
-from pathlib import Path
 from typing import NamedTuple
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
-from ports import free_ports  # noqa: E402
+from support.ports import free_ports
+from support.wait import attempts
 
 HOST = "127.0.0.1"
 START_TIMEOUT_S = 180
@@ -72,13 +69,15 @@ class StartFailed(Exception):
 
 
 def _wait_until_listening(process, port, log):
-    deadline = time.monotonic() + START_TIMEOUT_S
-    while process.poll() is None and time.monotonic() < deadline:
+    def describe():
+        return f"{process.args[0]} did not start (exit status {process.returncode}):\n{log.read_text()[-2000:]}"
+
+    for _ in attempts(describe, timeout_s=START_TIMEOUT_S, interval_s=0.1, error=StartFailed):
+        if process.poll() is not None:
+            raise StartFailed(describe())
         with socket.socket() as probe:
             if probe.connect_ex((HOST, port)) == 0:
                 return
-        time.sleep(0.1)
-    raise StartFailed(f"{process.args[0]} did not start (exit status {process.returncode}):\n{log.read_text()[-2000:]}")
 
 
 @contextlib.contextmanager

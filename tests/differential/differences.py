@@ -3,7 +3,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from lockstep.exemptions import Exemption, Messages, differing, is_published
+from differential.lockstep.exemptions import Exemption, Messages, differing, is_published
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "internals" / "kafka-differences.md"
 VALUE_WIDTH = 40

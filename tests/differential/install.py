@@ -1,10 +1,11 @@
 """Installs the test's dependencies into a cache directory: Kafka's jars and two Python packages."""
 import hashlib
 import shutil
-import site
 import subprocess
 import sys
 from pathlib import Path
+
+from support.install import use_venv
 
 HERE = Path(__file__).resolve().parent
 TIMEOUT_S = 600
@@ -62,4 +63,4 @@ def python_packages(cache, requirements=HERE / "requirements.txt"):
         _run(venv / "bin" / "pip", "install", "-q", "-r", requirements)
 
     _cached(venv, requirements, install)
-    site.addsitedir(str(next(venv.glob("lib/python*/site-packages"))))
+    use_venv(venv)

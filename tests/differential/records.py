@@ -7,7 +7,7 @@ from typing import NamedTuple
 import cramjam
 from crc32c import crc32c
 
-from wire import decode_uvarint, encode_uvarint
+from differential.wire import decode_uvarint, encode_uvarint
 
 CODECS = {"none": 0, "gzip": 1, "snappy": 2, "lz4": 3, "zstd": 4}
 CODEC_MASK, LOG_APPEND_TIME, TRANSACTIONAL, CONTROL = 0x07, 0x08, 0x10, 0x20  # bits of the batch attributes

@@ -4,13 +4,12 @@ A scenario is a function that takes a Session. It runs once per broker and per v
 with call() and records observations with check(). It asserts nothing: Kafka's observations are the expected values.
 """
 import re
-import time
 import uuid
 
-import differences
-import records
-from brokers import HOST
-from wire import NO_TOPIC_ID, Connection
+from differential import differences, records
+from differential.brokers import HOST
+from differential.wire import NO_TOPIC_ID, Connection
+from support.wait import waiter
 
 WAIT_TIMEOUT_S = 60
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
@@ -32,14 +31,7 @@ SORT_FIELDS = ("resource_type", "resource_name", "group_id", "key", "name", "top
 MEMBER_ID_SUFFIX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
-def wait_until(condition, description):
-    """Polls condition() and returns its first true result."""
-    deadline = time.monotonic() + WAIT_TIMEOUT_S
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"timed out waiting until {description}")
-        time.sleep(0.002)
-    return result
+wait_until = waiter(timeout_s=WAIT_TIMEOUT_S, interval_s=0.002, error=TimeoutError)
 
 
 class Broker:

@@ -1,14 +1,11 @@
 #!/usr/bin/env python3
 """Tests that no exemption or repetition can hide a difference in messages."""
-import sys
 import unittest
 
-sys.dont_write_bytecode = True  # Keep the source tree clean.
-
-import differences  # noqa: E402
-from lockstep.exemptions import Exemption, Messages, differing  # noqa: E402
-from lockstep.sequences import Pace, Run, confirm  # noqa: E402
-from lockstep.session import BaseSession  # noqa: E402
+from differential import differences
+from differential.lockstep.exemptions import Exemption, Messages, differing
+from differential.lockstep.sequences import Pace, Run, confirm
+from differential.lockstep.session import BaseSession
 
 EVERYTHING = [Exemption(".*", "Anything.")]
 

@@ -8,11 +8,8 @@ import pathlib
 import re
 import sys
 
-sys.dont_write_bytecode = True
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-import declared
-import observed
-from versions import IS_FROZEN
+from interfaces import declared, observed
+from support.versions import IS_FROZEN
 
 BASELINES = pathlib.Path(__file__).resolve().parent / "baselines"
 INTERFACES = {facts.__name__: facts for facts in (
@@ -43,7 +40,7 @@ def check(name, writes):
     if writes:
         path.write_text("".join(f"{fact}\n" for fact in sorted(current)))
     elif current != recorded:
-        print(f"{path} differs. List the lines with - in CHANGELOG.md, and run: {sys.argv[0]} {sys.argv[1]} --write {name}")
+        print(f"{path} differs. List the lines with - in CHANGELOG.md, and run: ./run script {sys.argv[0]} {sys.argv[1]} --write {name}")
         return False
     print(f"{name}: {len(current)} facts hold")
     return True

@@ -6,8 +6,9 @@ import subprocess
 import tempfile
 import time
 
-from declared import ROOT, operations, output, source, table
-from test_http_api import STABLE_LEADERS, TYPES, Client, cluster
+from interfaces.declared import ROOT, operations, output, source, table
+from support.cluster import STABLE_LEADERS, cluster
+from support.http_api import TYPES, Client
 
 TYPE_NAMES = {kind: name for name, kind in TYPES.items()}
 

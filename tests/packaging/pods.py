@@ -7,10 +7,11 @@ import shlex
 import shutil
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import yaml
+
+from support.wait import attempts
 
 source, helm = sys.argv[1:3]
 work = Path.cwd()
@@ -146,13 +147,10 @@ class Release:
             self.rules = rules
 
     def wait_until(self, description, condition, pending=()):
-        deadline = time.monotonic() + 120
-        while True:
+        for _ in attempts(description, timeout_s=120, interval_s=0.3, error=lambda text: check(False, text)):
             self.reconcile(pending)
             if condition():
                 return
-            check(time.monotonic() < deadline, "timed out waiting until " + description)
-            time.sleep(0.3)
 
     def client(self, protocol, is_outside):
         """Returns the prefix that runs a client on that side, and its bootstrap addresses. Outside, it knows only one port."""

@@ -5,7 +5,6 @@ and stops them when it reads one (see under_traffic in common.sh).
 Prints each client's longest time from when a message was due until it arrived. Fails if a sender fails, or if a message is lost,
 or repeated in a topic. Without an argument, it only installs the clients.
 """
-import glob
 import itertools
 import os
 import ssl
@@ -15,15 +14,14 @@ import threading
 import time
 import warnings
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat"))
-from install import VENV, pip
+from support.install import VENV, pip, use_venv
+from support.wait import wait_until
 
 pip("confluent-kafka", "confluent_kafka")()
 pip("pika", "pika")()
 if len(sys.argv) == 1:
     sys.exit()
-sys.path[:0] = glob.glob(VENV + "/lib/python*/site-packages")
+use_venv(VENV)
 import confluent_kafka
 import pika
 
@@ -158,12 +156,10 @@ class Traffic:
 
 
 def await_all(condition):
-    deadline = time.time() + PATIENCE_S
-    while not all(map(condition, traffic)):
-        if time.time() > deadline:
-            return False
-        time.sleep(0.2)
-    return True
+    try:
+        return wait_until(lambda: all(map(condition, traffic)), timeout_s=PATIENCE_S, interval_s=0.2, error=TimeoutError)
+    except TimeoutError:
+        return False
 
 
 children, finished, is_correct = [], threading.Event(), False

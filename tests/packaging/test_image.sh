@@ -20,7 +20,7 @@ mkdir -m 777 "$work/data"
 [ "$(id -u)" -ne 0 ] || unprivileged=(setpriv --reuid=10001 --regid=10001 --clear-groups)
 export PATH=$programs/bin:$programs/sbin:$PATH
 export FLOTILLA_LISTEN_HOST=127.0.0.2 # the health check must work with a specific listen address
-port=$("$source/tests/cluster/ports.py")
+port=$(python3 -m support.ports)
 start() {
     FLOTILLA_NODE_ID=3 FLOTILLA_PEERS=3@127.0.0.2:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
         FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_AMQP_PORT=0 FLOTILLA_ADVERTISE_HOST=127.0.0.2 \

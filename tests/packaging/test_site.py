@@ -8,13 +8,12 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 import threading
 
+from support.browser import console, expect
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/cluster"))
-from browser import console, expect
 
 MARKED = pathlib.Path(os.environ.get("FLOTILLA_JAVASCRIPT_DIR", "/usr/share/javascript"), "marked/marked.min.js")
 

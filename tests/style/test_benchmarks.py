@@ -2,14 +2,11 @@
 """Checks that the published comparisons match the stored results and show our losses, and that `./run bench` knows every benchmark."""
 import re
 import subprocess
-import sys
 from pathlib import Path
 
-TREE = Path(__file__).resolve().parents[2]
-sys.dont_write_bytecode = True
-sys.path.append(str(TREE / "tests/bench/compare"))
+from bench.compare import tables
 
-import tables  # noqa: E402
+TREE = Path(__file__).resolve().parents[2]
 
 
 def test_pages_match_the_results():

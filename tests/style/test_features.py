@@ -5,10 +5,9 @@ import pathlib
 import re
 import sys
 
+from support.versions import IS_FROZEN
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.dont_write_bytecode = True
-sys.path.append(str(ROOT / "tests/cluster"))
-from versions import IS_FROZEN
 
 KEYS = r"keys\[\w*\] = \{.*?\n\};"
 KEY = r"\n    [{\[]"

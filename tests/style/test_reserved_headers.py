@@ -1,20 +1,11 @@
 #!/usr/bin/env python3
 """Fails if code uses a reserved header that has no row in proto/reserved_headers.c, or if the reference gives a row
-another setter. tests/cluster/test_forgery.py imports the rows."""
-import collections
-import pathlib
+another setter."""
 import re
 import sys
 
-TREE = pathlib.Path(__file__).resolve().parents[2]
-Row = collections.namedtuple("Row", "name setter is_stored is_mapped number_max")
-TABLE = (TREE / "proto/reserved_headers.c").read_text()
-MAXIMA = {"": 0, "UINT8_MAX": 2**8 - 1, "INT64_MAX": 2**63 - 1}
-ROWS = [Row(name, setter, form != "UNSTORED", form == "MAPPED", MAXIMA[maximum])
-        for form, name, setter, maximum in re.findall(r'{(\w+)\("(.*?)", SET_[A-Z]+_(\w+)(?:, (\w+))?\)}', TABLE)]
-assert len(ROWS) == TABLE.count('", SET_') > 0
-INSTRUCTIONS = [row for row in ROWS if f'"{row.name}"' in TABLE.split("/* Instructions. */")[1].split("\n\n")[0]]
-assert INSTRUCTIONS and not any(row.is_mapped for row in INSTRUCTIONS), "every protocol must pass an instruction on"
+from support import ROOT
+from support.reserved_headers import ROWS
 
 WEBHOOK_HEADERS = {"flotilla-attempt", "flotilla-cluster", "flotilla-header-", "flotilla-queue"}  # They are HTTP's.
 OTHER_NAMES = {"flotilla-admin", "flotilla-data"}  # A client id and a directory.
@@ -27,14 +18,14 @@ def has_row(name):
 
 
 def faults():
-    for path in sorted(path for top in ("node", "proto", "client") for path in (TREE / top).rglob("*.[ch]")):
-        text, where = path.read_text(), path.relative_to(TREE)
+    for path in sorted(path for top in ("node", "proto", "client") for path in (ROOT / top).rglob("*.[ch]")):
+        text, where = path.read_text(), path.relative_to(ROOT)
         text = re.sub(r'HEADER_RESERVED_PREFIX\s+"(?!flotilla-)', '"flotilla-', text)
         context = r"(?:HEADER|header\().*" if where.parts[0] == "client" else ""  # The tool names many things after the project.
         for name in set(re.findall(context + r'"(flotilla-[a-z0-9-]+)"', text)) - WEBHOOK_HEADERS - OTHER_NAMES:
             if not has_row(name):
                 yield f"{where}: {name} needs a row in proto/reserved_headers.c"
-    reference = (TREE / "docs/reference/messages.md").read_text()
+    reference = (ROOT / "docs/reference/messages.md").read_text()
     for row in ROWS:
         line = re.search(rf"^\| \*{row.setter.lower()}\* .*", reference, re.M)
         if not line or f"`{row.name}{'*' * row.name.endswith('-')}`" not in line[0]:

@@ -25,7 +25,7 @@ def fault_of_test(code, test):
     """Returns why FILE or FILE:FUNCTION is no test of the code, or None."""
     name, _, function = test.partition(":")
     path = ROOT / "tests/cluster" / name
-    if not name.startswith("test_") or not path.is_file():
+    if not path.name.startswith("test_") or not path.is_file():
         return f"tests/cluster has no test {name}"
 
     text = path.read_text()
@@ -49,7 +49,7 @@ def fault_of_row(code, kind, detail):
 def faults(rows):
     codes, listed = set(defined_codes()), [row[0] for row in rows]
     for code in sorted(codes - set(listed)):
-        yield f"{code} is not listed; write its runbook test (see tests/cluster/runbook.py)"
+        yield f"{code} is not listed; write its runbook test (see tests/support/runbook.py)"
     for code, kind, detail in rows:
         if code not in codes or listed.count(code) > 1:
             yield f"{code} is no code, or is listed twice"

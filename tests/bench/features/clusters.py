@@ -4,15 +4,16 @@ import json
 import os
 import signal
 import subprocess
-import time
 import urllib.request
 from pathlib import Path
 
-import brokers
-import wire
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from report import Failed
+
+from bench.features.report import Failed
+from differential import wire
+from support.ports import free_ports
+from support.wait import waiter
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 180
@@ -27,14 +28,7 @@ def run(*command):
     return result.stdout
 
 
-def wait_for(condition, what, interval_s=0.05):
-    """Returns the first true result of condition()."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise Failed(f"timed out after {TIMEOUT_S} s waiting for {what}")
-        time.sleep(interval_s)
-    return result
+wait_until = waiter(timeout_s=TIMEOUT_S, error=Failed)
 
 
 class Cluster:
@@ -78,7 +72,7 @@ class Cluster:
                     p.leader > 0 and len(p.isrs) == len(p.replicas)
                     for topic in metadata.topics.values() for p in topic.partitions.values())
 
-        wait_for(is_in_sync, f"all nodes and replicas of {self.name}", 0.2)
+        wait_until(is_in_sync, f"all nodes and replicas of {self.name}", interval_s=0.2)
 
     def transaction_coordinator(self, transactional_id):
         schemas = wire.load_schemas(self.options.jars)
@@ -89,7 +83,7 @@ class Cluster:
                 response = connection.receive("FindCoordinator", 2)
                 return response["error_code"] == 0 and response["node_id"]
 
-        return wait_for(find, "a transaction coordinator")
+        return wait_until(find, "a transaction coordinator")
 
 
 class Flotilla(Cluster):
@@ -167,7 +161,7 @@ class Kafka(Cluster):
                         "features-benchmark-000"))
 
     def start(self):
-        ports = brokers.free_ports(2 * len(self.nodes))
+        ports = free_ports(2 * len(self.nodes))
         self.ports = dict(zip(self.nodes, ports))
         self.directory.mkdir()
         for node in self.nodes:

@@ -7,9 +7,10 @@ import re
 import time
 from pathlib import Path
 
-import clusters
 from confluent_kafka import Producer
-from report import Failed, Target
+
+from bench.features import clusters
+from bench.features.report import Failed, Target
 
 TOPIC = "compaction"
 KEY_BYTES, VALUE_BYTES = 16, 240
@@ -50,7 +51,7 @@ def _compact(cluster, records):
 
     start = time.monotonic()
     cluster.tool("topic", "alter", TOPIC, "--config", "cleanup.policy=compact", "--config", "max.compaction.lag.ms=1")
-    clusters.wait_for(is_done, "the end of compaction", 0.1)
+    clusters.wait_until(is_done, "the end of compaction", interval_s=0.1)
     return time.monotonic() - start
 
 

@@ -3,9 +3,10 @@ import random
 import statistics
 import time
 
-import clusters
 from confluent_kafka import Consumer
-from report import Failed, Target
+
+from bench.features import clusters
+from bench.features.report import Failed, Target
 
 NAME = "rebalance"  # Of the topic and the group.
 PARTITIONS, MEMBERS = 12, 3
@@ -41,7 +42,7 @@ class Group:
 
     def wait_until_stable(self):
         """Waits until the members own equal shares that cover all partitions."""
-        clusters.wait_for(self._is_stable, "a stable group", POLL_INTERVAL_S)
+        clusters.wait_until(self._is_stable, "a stable group", interval_s=POLL_INTERVAL_S)
 
     def time(self, change):
         """Returns the milliseconds from the call of `change` until the group is stable."""

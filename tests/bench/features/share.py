@@ -10,8 +10,8 @@ import tempfile
 import time
 from pathlib import Path
 
-import clusters
-from report import Failed, Target
+from bench.features import clusters
+from bench.features.report import Failed, Target
 
 HERE = Path(__file__).resolve().parent
 PARTITIONS, CONSUMERS, RECORD_BYTES = 3, 6, 100

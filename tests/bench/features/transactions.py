@@ -15,10 +15,11 @@ import threading
 import time
 from pathlib import Path
 
-import clusters
 import confluent_kafka
-from brokers import kafka_version
-from report import Failed, Target
+
+from bench.features import clusters
+from bench.features.report import Failed, Target
+from differential.brokers import kafka_version
 
 HERE = Path(__file__).resolve().parent
 PARTITIONS, RECORDS, RECORD_BYTES = 3, 10, 100
@@ -51,7 +52,7 @@ class Client:
                 raise Failed(f"a transactional producer failed:\n{self._errors.read()[-2000:]}")
             return self.begins and self.begins[-1] > after_ns
 
-        clusters.wait_for(has_committed, "a commit")
+        clusters.wait_until(has_committed, "a commit")
         return bisect.bisect(self.begins, after_ns)
 
     def run_for(self, seconds):

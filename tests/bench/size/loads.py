@@ -12,9 +12,8 @@ import struct
 import time
 from pathlib import Path
 
-import amqp_client as amqp
-import protocol_client as native
-from nodes import HOST, TIMEOUT_S, wait_for
+from bench.size.nodes import HOST, TIMEOUT_S, wait_until
+from support import amqp_client as amqp, protocol_client as native
 
 BODY = b"x" * 100
 
@@ -62,7 +61,7 @@ class QueueLoad(Load):
         return self.nodes.api(f"/queues/{self.queue}")
 
     def leader(self):
-        return wait_for(lambda: self.describe().get("leader"), "the queue's leader")
+        return wait_until(lambda: self.describe().get("leader"), "the queue's leader")
 
     def writer(self, node):
         client = self.connect(node)
@@ -119,7 +118,7 @@ class Queues(QueueLoad):
             assert (count := client.count_ready(f"q{n}")) == len(self.publishers), f"q{n} has {count} messages"
         client.consume(last := f"q{self.size - 1}", 1)
         client.reject(client.receive())
-        wait_for(lambda: self.nodes.api(f"/queues/{last}.dead")["ready"] == 1, "a dead letter")
+        wait_until(lambda: self.nodes.api(f"/queues/{last}.dead")["ready"] == 1, "a dead letter")
 
 
 class Fifo(QueueLoad):
@@ -148,7 +147,7 @@ class Fifo(QueueLoad):
         leader, self.count = self.leader(), 10 * self.size * self.BATCHES_PER_MB
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             for numbers in self.chunks("sending", self.count, 2000):
-                sent = list(pool.map(lambda n: wait_for(lambda: self.send(leader, range(n, n + 10)), "a send"), numbers[::10]))
+                sent = list(pool.map(lambda n: wait_until(lambda: self.send(leader, range(n, n + 10)), "a send"), numbers[::10]))
         self.last_id, self.last_sequence = self.count - 1, sent[-1][-1]
 
     def writer(self, node):
@@ -160,7 +159,7 @@ class Fifo(QueueLoad):
 
     def verify(self):
         assert self.send(1, [self.last_id]) == [self.last_sequence], "a duplicate was stored"
-        wait_for(lambda: self.describe()["ready"] == self.count, f"a count of {self.count} messages")
+        wait_until(lambda: self.describe()["ready"] == self.count, f"a count of {self.count} messages")
         received = self.call(1, "ReceiveMessage", self.url + b',"WaitTimeSeconds":20')
         assert received["Messages"][0]["Body"] == self.BODY.decode(), "a body has changed"
 
@@ -207,11 +206,11 @@ class Delayed(QueueLoad):
         self.report.add("deliveries out of order", self.sample / (time.monotonic() - start), "per s", at_least=20_000)
         self.report.add("read for each", (self.nodes.read_bytes(leader) - read_before) / self.sample / 1024, "KiB", at_most=16)
         assert len(bodies - {BODY}) == self.sample, "a message arrived early or twice"
-        wait_for(lambda: self.describe()["in_flight"] == 0, "the acknowledgements")
+        wait_until(lambda: self.describe()["in_flight"] == 0, "the acknowledgements")
         client.close()
 
     def verify(self):
-        wait_for(lambda: self.describe()["delayed"] == self.size - self.sample, "the count of delayed messages")
+        wait_until(lambda: self.describe()["delayed"] == self.size - self.sample, "the count of delayed messages")
 
 
 class Connections(QueueLoad):
@@ -271,7 +270,7 @@ class StreamLoad(Load):
             assert response.get("seq") == numbers.stop, f"message {numbers.stop}: {response}"
 
     def leader(self):
-        return wait_for(lambda: self.nodes.api(f"/topics/{self.stream}/partitions")["items"][0]["leader"], "the stream's leader")
+        return wait_until(lambda: self.nodes.api(f"/topics/{self.stream}/partitions")["items"][0]["leader"], "the stream's leader")
 
     def writer(self, node):
         client = self.connect(node)
@@ -389,7 +388,7 @@ class Groups(TopicLoad):
             self.report.progress(f"{count} groups have a lag series")
             return count
 
-        wait_for(lambda: count_groups() == self.size, "a lag series for every group", 2)
+        wait_until(lambda: count_groups() == self.size, "a lag series for every group", interval_s=2)
 
 
 class Partitions(TopicLoad):
@@ -410,7 +409,7 @@ class Partitions(TopicLoad):
             partitions = self.nodes.api(f"/topics/events/offsets?limit={self.size}")["items"]
             return sum((partition.get("end_offset") or 0) >= self.BATCHES * self.RECORDS for partition in partitions)
 
-        wait_for(lambda: count_complete() == self.size, "all records")
+        wait_until(lambda: count_complete() == self.size, "all records")
 
 
 LOADS = {load.__name__.lower(): load for load in (Queues, Fifo, Delayed, Ids, Keys, Groups, Connections, Partitions)}

@@ -6,24 +6,15 @@ import time
 import urllib.request
 from pathlib import Path
 
-import ports
+from support import ports
+from support.wait import waiter
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 300
 LISTENERS = ("peer", "client", "kafka", "http", "amqp", "sqs", "nats")
 
 
-def wait_for(condition, what, interval_s=0.5):
-    """Returns the first true result of condition(). A failed connection or HTTP request counts as false."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while True:
-        try:
-            if result := condition():
-                return result
-        except OSError as error:
-            result = error
-        assert time.monotonic() < deadline, f"timed out after {TIMEOUT_S} s waiting for {what} (last result: {result})"
-        time.sleep(interval_s)
+wait_until = waiter(timeout_s=TIMEOUT_S, interval_s=0.5, ignore=OSError)
 
 
 class Nodes:
@@ -47,7 +38,7 @@ class Nodes:
                      f"--cluster-id={self.directory.name}", f"--peers={peers}", f"--cores={self.cores}",
                      *(f"--{listener}-port={self.port(node, listener)}" for listener in LISTENERS)], stdout=log, stderr=log)
         for node in nodes:
-            wait_for(lambda: self.http("/readyz", node=node), f"node {node} to be ready", 0.02)
+            wait_until(lambda: self.http("/readyz", node=node), f"node {node} to be ready", interval_s=0.02)
 
     def kill(self, node):
         self.processes[node].kill()
@@ -74,7 +65,7 @@ class Nodes:
             return (sum(node["cores"] for node in status["nodes"] if node["alive"]) == len(self.ids) * self.cores
                     and status.get("leaderless") == status.get("under_replicated") == 0)
 
-        wait_for(is_in_sync, "all replicas to be in sync")
+        wait_until(is_in_sync, "all replicas to be in sync")
 
     def _read_proc(self, node, file, field):
         return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{self.processes[node].pid}/{file}").read_text())[1])
@@ -90,7 +81,7 @@ class Nodes:
             time.sleep(5)
             return self._read_proc(1, "io", "write_bytes") - before < 2**19
 
-        wait_for(is_quiet, "the checkpoints to end", 0)
+        wait_until(is_quiet, "the checkpoints to end", interval_s=0)
 
     def peak_memory_bytes(self):
         return max(self._read_proc(node, "status", "VmHWM") for node in self.ids) * 1024

@@ -16,7 +16,7 @@ import time
 
 from celery import Celery
 
-from support import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
+from compat.amqp.common import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
 
 app = Celery("celery_tasks", broker=";".join(URLS), backend="rpc://")
 app.conf.task_default_queue = os.environ["COMPAT_PREFIX"]

@@ -4,22 +4,18 @@ AMQP reads Kafka's topics through attached queues, and writes to them through a 
 AMQP and the native protocol meet in an ordinary queue."""
 import json
 import os
-import subprocess
 
 import confluent_kafka
 import pika
 
-from support import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
+from compat.amqp.common import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
+from support.tool import flotilla
 
 KAFKA = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP"]}
 BINARY, TEXT, KEY = bytes(range(256)), "grüße", "customer-7"
 PROPERTIES = dict(content_type="text/plain", correlation_id="c-1", reply_to="replies", message_id="m-1", type="order", app_id="shop")
 # The same properties as headers of a record, followed by the application's headers.
 HEADERS = {**{name.replace("_", "-"): value for name, value in PROPERTIES.items()}, "tenant": "ünï", "attempt": "3"}
-
-
-def flotilla(*words, input=None):
-    return subprocess.run(["flotilla", *words], input=input, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def declare(arguments=None):

@@ -13,7 +13,7 @@ import sys
 import threading
 import urllib.parse
 
-from support import URLS
+from compat.amqp.common import URLS
 
 DIRECTORY = sys.argv[1]
 SERVER = urllib.parse.urlsplit(URLS[0])

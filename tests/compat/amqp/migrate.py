@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Migrates a real RabbitMQ to a secure three-node cluster with `flotilla migrate`: over TLS, under traffic, and with kills.
 
-    tests/compat/amqp/migrate.py [--build DIR]
+    ./run script tests/compat/amqp/migrate.py [--build DIR]
 
 Exits with 77 if RabbitMQ, pika or Proton cannot be installed."""
 import argparse
@@ -23,11 +23,11 @@ import types
 import urllib.parse
 import urllib.request
 
-sys.dont_write_bytecode = True
-sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-import rabbitmq
-from harness import Cluster, free_port
-from install import PYTHON, TREE, NotInstalled, pip
+from compat.amqp import rabbitmq
+from compat.harness import Cluster
+from support.install import PYTHON, TREE, NotInstalled, pip
+from support.ports import free_port
+from support.wait import waiter
 
 TIMEOUT_S = 300
 QUEUE_DECLARE = b"\x00\x32\x00\x0a"
@@ -39,12 +39,7 @@ def expect(actual, wanted):
     assert actual == wanted, "expected %.1500r, got %.1500r" % (wanted, actual)
 
 
-def wait_for(condition):
-    end = time.monotonic() + TIMEOUT_S
-    while not (result := condition()):
-        assert time.monotonic() < end, "timed out"
-        time.sleep(0.3)
-    return result
+wait_until = waiter(timeout_s=TIMEOUT_S, interval_s=0.3)
 
 
 @contextlib.contextmanager
@@ -131,7 +126,7 @@ class Migration:
             before = channel.queue_declare(queue, durable=True, arguments=arguments, **flags).method.message_count
             for body in bodies:
                 channel.basic_publish("", queue, body)
-            wait_for(lambda: count(channel, queue) == before + len(bodies))
+            wait_until(lambda: count(channel, queue) == before + len(bodies))
 
     def start(self, step, *options, url=None):
         """Accepts the risk that every quorum queue has, except for the queue `ranked`."""
@@ -150,7 +145,7 @@ class Migration:
     def kill_cutover_when_blocked(self, passes, **options):
         proxy = Proxy(self.source, passes, **options)
         process = self.start("cutover", "--yes", "--source-amqp", proxy.url)
-        wait_for(lambda: proxy.has_blocked.is_set() or process.poll() is not None)
+        wait_until(lambda: proxy.has_blocked.is_set() or process.poll() is not None)
         process.kill()
         assert proxy.has_blocked.is_set(), process.communicate()
         process.communicate()
@@ -247,7 +242,7 @@ def test_check_reports_clients_and_changes_nothing(m):
         channel.queue_declare("private", exclusive=True)
         channel.basic_publish("", "private", b"")
         next(channel.consume("busy"))
-        report = wait_for(lambda: (r := m.run("check", "--bootstrap", "127.0.0.1:1")) and "consumers" in texts(r, "actions", "busy") and
+        report = wait_until(lambda: (r := m.run("check", "--bootstrap", "127.0.0.1:1")) and "consumers" in texts(r, "actions", "busy") and
                           any(item["kind"] == "publisher" for item in r["actions"]) and r)
     assert "unacknowledged" in texts(report, "actions", "busy") and "exclusive" in texts(report, "unsupported", "private"), report
     expect((report["moves"]["queue"], report["moves"]["exchange"], report["moves"]["binding"]), (7, 1, 4))
@@ -273,7 +268,7 @@ def test_run_rejects_other_data_and_moves_no_message(m):
     m.api("DELETE", "queues/%2F/clash")
     assert row(m.run("status"), "")["remaining"] > 0
     m.run("run")
-    wait_for(lambda: open_risks(m.run("check")) == {"queue:stream (vhost shop):timestamps"})
+    wait_until(lambda: open_risks(m.run("check")) == {"queue:stream (vhost shop):timestamps"})
     m.accept(*("queue:%s:timestamps" % stream for stream in ("stream (vhost shop)", "numbered", "trimmed", "long", "growing")))
     m.run("cutover", status=1, error="--yes")
     report = m.run("status")
@@ -308,8 +303,8 @@ def test_amqp_1_0_messages_stop_cutover_before_anything_moves(m):
         for queue, (arguments, _, message) in cases.items():
             m.fill(queue, numbered(queue, 700), arguments)
             connection.create_sender("/queues/" + queue).send(message)
-        wait_for(lambda: "protocol:AMQP 1-0:connected" in open_risks(m.run("check")))
-    wait_for(lambda: not open_risks(m.run("check")))
+        wait_until(lambda: "protocol:AMQP 1-0:connected" in open_risks(m.run("check")))
+    wait_until(lambda: not open_risks(m.run("check")))
     risks = ["queue:%s:amqp-1.0-%s" % (queue, case[1]) for queue, case in cases.items()]
     m.expect_stop(*risks)
     with m.old() as old, m.new() as new:
@@ -330,7 +325,7 @@ def test_parts_that_both_protocols_have_move_without_risk(m):
             proton.Message(b"{}", inferred=True, content_type="application/json", group_id="group", annotations=annotations))
     with m.old() as channel:
         channel.basic_publish("", "both", b"", pika.BasicProperties(app_id="app"))
-    wait_for(lambda: not open_risks(m.run("check")))
+    wait_until(lambda: not open_risks(m.run("check")))
     m.run("cutover", "--yes", "--accept=queue:both:amqp-1.0-group-sequence")  # Proton adds it to a group-id.
     tls = proton.SSLDomain(proton.SSLDomain.MODE_CLIENT)
     tls.set_trusted_ca_db(m.cluster.environment["FLOTILLA_CA_FILE"])
@@ -389,7 +384,7 @@ def test_long_quorum_queue_keeps_order_and_stops_at_late_risk(m):
     with m.old() as channel:  # A stopped consumer returns more than a batch.
         channel.basic_qos(prefetch_count=1100)
         list(itertools.islice(channel.consume("deep"), 1100))
-    wait_for(lambda: not open_risks(m.run("check")))
+    wait_until(lambda: not open_risks(m.run("check")))
     m.accept("queue:deep:delivery-count")
     report = m.run("cutover", "--yes", status=1)
     expect((open_risks(report), row(report, "deep")["remaining"]), ({"queue:deep:amqp-1.0-subject"}, 500))
@@ -405,7 +400,7 @@ def test_trimmed_stream_is_a_risk_and_dead_letter_is_none(m):
         channel.confirm_delivery()
         for queue in "dying", *["trimmed"] * 8:
             channel.basic_publish("", queue, b"x" * 80000)
-        wait_for(lambda: take(channel, "trimmed", 1, {"x-stream-offset": "first"})[0][1]["headers"]["x-stream-offset"])
+        wait_until(lambda: take(channel, "trimmed", 1, {"x-stream-offset": "first"})[0][1]["headers"]["x-stream-offset"])
     m.expect_stop("queue:trimmed:offsets")
     m.api("DELETE", "queues/%2F/trimmed")
 
@@ -498,7 +493,7 @@ def test_cutover_ends_while_stream_has_publisher(m):
 
     publisher = threading.Thread(target=publish, daemon=True)
     publisher.start()
-    wait_for(lambda: len(bodies) > 10)
+    wait_until(lambda: len(bodies) > 10)
     result = row(m.run("cutover", "--yes", status=1), "growing")
     assert result["target"] >= 10 and "still publishes" in result["difference"], result
     stops.set()
@@ -569,7 +564,7 @@ def test_nothing_is_lost_under_traffic_while_nodes_are_killed(m):
 
     publisher = threading.Thread(target=publish, daemon=True)
     publisher.start()
-    wait_for(lambda: any(item["kind"] == "publisher" for item in m.run("check")["actions"]))
+    wait_until(lambda: any(item["kind"] == "publisher" for item in m.run("check")["actions"]))
     report = m.run("cutover", "--yes", "--source-amqp", Proxy(m.source, kill_nodes).url, status=1)
     assert any(item["kind"] == "publisher" for item in report["actions"]) and len(victims) < 3, report
     stops.set()

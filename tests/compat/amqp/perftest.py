@@ -6,7 +6,7 @@ import sys
 
 import pika
 
-from support import TIMEOUT_S, URLS, expect, new_name, run_features
+from compat.amqp.common import TIMEOUT_S, URLS, expect, new_name, run_features
 
 
 def perftest(messages, options):

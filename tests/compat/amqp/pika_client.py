@@ -9,7 +9,7 @@ import subprocess
 import pika
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker, NackError, ProbableAuthenticationError, UnroutableError
 
-from support import URLS, expect, new_name, run_features, wait_for
+from compat.amqp.common import URLS, expect, new_name, run_features, wait_for
 
 REPLY_TO = "amq.rabbitmq.reply-to"
 

@@ -8,7 +8,7 @@ import pika
 from pika.adapters.asyncio_connection import AsyncioConnection
 from pika.exceptions import AMQPHeartbeatTimeout
 
-from support import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
+from compat.amqp.common import TIMEOUT_S, URLS, expect, new_name, run_features, wait_for
 
 BLOCK_S = 60
 

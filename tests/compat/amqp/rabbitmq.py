@@ -5,11 +5,11 @@ import secrets
 import signal
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 
-from harness import free_port
-from install import CACHE, exclusive, needs, shell
+from support.install import CACHE, exclusive, needs, shell
+from support.ports import free_port
+from support.wait import attempts
 
 VERSION = "4.2.5"
 PREFIX = os.path.join(CACHE, "rabbitmq-" + VERSION)
@@ -36,11 +36,14 @@ def process_group(command, environment, log):
 
 
 def wait_until_started(server, log_path):
-    end = time.monotonic() + START_TIMEOUT_S
-    while "Server startup complete" not in (text := open(log_path).read()):
-        if server.poll() is not None or time.monotonic() > end:
-            raise RuntimeError("RabbitMQ did not start:\n" + text[-2000:])
-        time.sleep(0.2)
+    def describe():
+        return "RabbitMQ did not start:\n" + open(log_path).read()[-2000:]
+
+    for _ in attempts(describe, timeout_s=START_TIMEOUT_S, interval_s=0.2, error=RuntimeError):
+        if "Server startup complete" in open(log_path).read():
+            return
+        if server.poll() is not None:
+            raise RuntimeError(describe())
 
 
 @contextlib.contextmanager

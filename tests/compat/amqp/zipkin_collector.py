@@ -10,8 +10,8 @@ import time
 
 import pika
 
-from support import URLS, run_features
-from zipkin_server import WAIT_S, Zipkin, spans, wait_for_traces
+from compat.amqp.common import URLS, run_features
+from compat.zipkin_server import WAIT_S, Zipkin, spans, wait_for_traces
 
 QUEUE = "zipkin"
 SPANS = 300

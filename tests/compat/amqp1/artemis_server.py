@@ -4,8 +4,8 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import free_port
-from install import CACHE, javac, maven
+from support.install import CACHE, javac, maven
+from support.ports import free_port
 
 install = javac(maven("amqp1/artemis.xml", "artemis", "artemis-server"), "amqp/Support.java amqp1/*.java", "artemis", "artemis-classes")
 QUICK_JVM = ("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")

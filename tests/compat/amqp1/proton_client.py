@@ -8,7 +8,7 @@ from proton.handlers import MessagingHandler, TransactionHandler
 from proton.reactor import AtMostOnce, Container, Copy, LinkOption, Selector
 from proton.utils import BlockingConnection, LinkDetached
 
-from support import TIMEOUT_S, URLS, expect, new_name, run_features
+from compat.amqp.common import TIMEOUT_S, URLS, expect, new_name, run_features
 
 _urls = itertools.cycle(URLS)
 

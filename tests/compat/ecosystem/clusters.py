@@ -6,8 +6,8 @@ import shutil
 import urllib.request
 from pathlib import Path
 
-import brokers
-import harness
+from compat import harness
+from differential import brokers
 
 
 class Flotilla:

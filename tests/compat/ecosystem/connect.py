@@ -3,7 +3,7 @@
 The topic must hold each line exactly once. The file sink may repeat lines after a failure, but must not skip any."""
 import time
 
-from support import EAGER_COMPACTION, Worker, expect, expect_sequences, prefixed, require
+from compat.ecosystem.stage import EAGER_COMPACTION, Worker, expect, expect_sequences, prefixed, require
 
 SETTINGS = {
     "group.id": "connect",

@@ -8,11 +8,10 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AlterConfigOpType, ConfigEntry,
                                    ConfigResource, ResourcePatternType, ResourceType)
 
-from clusters import Kafka
-from harness import free_port
-from install import TREE
-from support import (EAGER_COMPACTION, TIMEOUT_S, Clients, connect_settings, expect, expect_sequences, read_to_end,
-                     require)
+from compat.ecosystem.clusters import Kafka
+from compat.ecosystem.stage import EAGER_COMPACTION, TIMEOUT_S, Clients, connect_settings, expect, expect_sequences, read_to_end, require
+from support.install import TREE
+from support.ports import free_port
 
 EXAMPLE = Path(TREE, "client", "examples", "mirror", "mm2.properties")
 INT_MAX, LONG_MAX = 2**31 - 1, 2**63 - 1

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import psycopg
 
-import postgres
-from harness import free_port
-from install import CACHE, PYTHON, TREE
-from support import NotYet, Worker, expect, expect_sequences, require
+from compat.ecosystem import postgres
+from compat.ecosystem.stage import NotYet, Worker, expect, expect_sequences, require
+from support.install import CACHE, PYTHON, TREE
+from support.ports import free_port
 
 EXAMPLE = Path(TREE, "client", "examples", "outbox")
 TOPIC = "outbox.event.registration"

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from install import NotInstalled, shell
+from support.install import NotInstalled, shell
 
 
 def programs():

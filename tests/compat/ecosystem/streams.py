@@ -7,7 +7,7 @@ import random
 import shutil
 import time
 
-from support import EAGER_COMPACTION, expect_sequences, prefixed, values_by_key
+from compat.ecosystem.stage import EAGER_COMPACTION, expect_sequences, prefixed, values_by_key
 
 INPUTS = ["lines", "payments", "orders", "shipments"]
 OUTPUTS = ["word-counts", "payment-sums", "shipped-orders"]

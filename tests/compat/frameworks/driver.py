@@ -8,9 +8,11 @@
 A handler prints "received JSON" with `handler`, `id` and `headers` for each attempt, and fails a message's first FAILURES attempts."""
 import collections
 import json
-import time
 
-from program import numbers, same, until_timeout
+from compat import program
+from compat.program import numbers, same
+from compat.secure import Failure
+from support.wait import wait_until
 
 Delivery = collections.namedtuple("Delivery", "handler id headers")
 
@@ -46,10 +48,8 @@ class Application:
         return [d for d in self._deliveries if d.id in ids and (not handlers or d.handler in handlers)]
 
     def wait_until(self, condition, describe):
-        for _ in until_timeout(lambda: "%s: %s" % (describe(), self.program.messages()[-600:])):
-            if condition():
-                return
-            time.sleep(0.1)
+        wait_until(condition, lambda: "%s: %s" % (describe(), self.program.messages()[-600:]),
+                   timeout_s=program.TIMEOUT_S, interval_s=0.1, error=Failure)
 
     def expect(self, ids, **attempts):
         """Waits until each message has had exactly so many attempts in each group, and none elsewhere. Returns the deliveries.

@@ -5,8 +5,8 @@ import contextlib
 import functools
 import threading
 
-from program import TIMEOUT_S, fails, has, numbers, same
-from secure import Failure, check
+from compat.program import TIMEOUT_S, fails, has, numbers, same
+from compat.secure import Failure, check
 
 ALWAYS = 99  # More failures than any handler has attempts.
 KEYS = ["key%d" % number for number in range(12)]

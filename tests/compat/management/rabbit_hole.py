@@ -6,7 +6,7 @@ import re
 import subprocess
 import tempfile
 
-from install import CACHE, exclusive, needs, shell
+from support.install import CACHE, exclusive, needs, shell
 
 MODULE, VERSION = "github.com/michaelklishin/rabbit-hole/v3", "v3.6.0"
 SUITE = os.path.join(CACHE, "rabbit-hole-tests-" + VERSION)

@@ -11,15 +11,16 @@ import ssl
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from urllib.parse import quote, quote_plus, urlparse
 
 import flower.utils.broker
 import pika
-import rabbitmq
-from install import CACHE
+
+from compat.amqp import rabbitmq
+from support.install import CACHE
+from support.wait import wait_for_value
 
 TIMEOUT_S = 90
 
@@ -72,10 +73,7 @@ class Broker:
 
 
 def until(read, expected=True):
-    end = time.monotonic() + TIMEOUT_S
-    while (value := read()) != expected:
-        assert time.monotonic() < end, "expected %r, received %r" % (expected, value)
-        time.sleep(0.2)
+    wait_for_value(read, expected, timeout_s=TIMEOUT_S, interval_s=0.2)
 
 
 def pick(item, *names):

@@ -19,7 +19,7 @@ import proton.utils
 import pulsar
 import stomp
 
-from install import CACHE
+from support.install import CACHE
 
 TOPIC = "matrix"
 KEY_HEADER = "flotilla-key"

@@ -1,7 +1,6 @@
 """Checks that every protocol enforces contracts, and reports the offending field in its own kind of error."""
 import json
 import subprocess
-import time
 import urllib.error
 import urllib.request
 
@@ -11,7 +10,8 @@ import pika.exceptions
 import proton
 import pulsar
 
-from adapters import TIMEOUT_S, TOPIC, Message, StompError
+from compat.matrix.adapters import TIMEOUT_S, TOPIC, Message, StompError
+from support.wait import waiter
 
 SUBJECT = TOPIC + "-value"
 FIELD = "quantity"
@@ -48,12 +48,7 @@ def post(url, **fields):
     urllib.request.urlopen(request, timeout=TIMEOUT_S).close()
 
 
-def wait_for(function):
-    deadline = time.monotonic() + TIMEOUT_S
-    while not (result := function()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return result
+wait_until = waiter(timeout_s=TIMEOUT_S)
 
 
 def check_topic(cluster, adapters):
@@ -79,7 +74,7 @@ def declare_queues(cluster, channel, sqs):
     sqs.set_queue_attributes(QueueUrl=sqs.get_queue_url(QueueName="orders")["QueueUrl"], Attributes={"VisibilityTimeout": "45"})
     exported = cluster.flotilla("export")
     cluster.flotilla("queue", "alter", "orders", "--schema-validation", "id", "--schema-subject", "other")
-    wait_for(lambda: "1 changed" in cluster.flotilla("apply", "-f", "-", input=exported))
+    wait_until(lambda: "1 changed" in cluster.flotilla("apply", "-f", "-", input=exported))
     cluster.flotilla("queue", "create", "parked")
     cluster.flotilla("queue", "alter", "orders", "--dead-letter", "queue", "--dead-letter-queue", "parked")
     channel.queue_declare("parked", passive=True)  # A node that finds this queue also has the contract.
@@ -107,10 +102,10 @@ def check_queue(cluster, adapters):
     sqs.send_message_batch(QueueUrl=parked, Entries=entries)
     source = attribute(parked, "QueueArn")
     sqs.start_message_move_task(SourceArn=source, DestinationArn=attribute(orders, "QueueArn"))
-    [task] = wait_for(lambda: [t for t in sqs.list_message_move_tasks(SourceArn=source)["Results"] if t["Status"] != "RUNNING"])
+    [task] = wait_until(lambda: [t for t in sqs.list_message_move_tasks(SourceArn=source)["Results"] if t["Status"] != "RUNNING"])
     print("move task:", task.get("FailureReason"))
     assert task["Status"] == "FAILED" and FIELD in task["FailureReason"], task
-    wait_for(lambda: [attribute(url, "ApproximateNumberOfMessages") for url in (orders, parked)] == ["3", "2"])
+    wait_until(lambda: [attribute(url, "ApproximateNumberOfMessages") for url in (orders, parked)] == ["3", "2"])
 
 
 def check_contracts(cluster, adapters):

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Migrates a real Kafka node to three local nodes with `flotilla migrate`, under traffic and with kills.
 
-    tests/compat/migrate/kafka.py [--build DIR]
-    tests/compat/migrate/kafka.py --logins            # instead tests SCRAM, with and without TLS
-    tests/compat/migrate/kafka.py --remote            # instead tests topics with remote storage
-    tests/compat/migrate/kafka.py --speed MEGABYTES   # instead compares the speed of copying with that of kcat
+    ./run script tests/compat/migrate/kafka.py [--build DIR]
+    ./run script tests/compat/migrate/kafka.py --logins            # instead tests SCRAM, with and without TLS
+    ./run script tests/compat/migrate/kafka.py --remote            # instead tests topics with remote storage
+    ./run script tests/compat/migrate/kafka.py --speed MEGABYTES   # instead compares the speed of copying with that of kcat
 
 Exit status: 0 passed, 1 failed, 77 skipped because a dependency cannot be installed."""
 import argparse
@@ -13,7 +13,6 @@ import json
 import os
 import shutil
 import signal
-import site
 import socket
 import struct
 import subprocess
@@ -24,12 +23,10 @@ import time
 import urllib.request
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-TESTS = Path(__file__).resolve().parents[2]
-sys.path += [str(TESTS / "compat"), str(TESTS / "compat" / "ecosystem"), str(TESTS / "differential")]
-import brokers
-import harness
-from install import CACHE, TREE, VENV, NotInstalled, javac, maven, pip
+from compat import harness
+from differential import brokers
+from support.install import CACHE, TREE, VENV, NotInstalled, javac, maven, pip, use_venv
+from support.ports import free_port, free_ports
 
 try:
     pip("confluent-kafka", "confluent_kafka")()
@@ -37,12 +34,14 @@ try:
 except NotInstalled as error:
     print("Skipped:", error)
     sys.exit(77)
-site.addsitedir(str(next(Path(VENV).glob("lib/python*/site-packages"))))
+use_venv(VENV)
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, Producer, ShareConsumer, TopicPartition
-from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions,
-                                   ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion)
-from mirror import REMOTE_STORAGE
-from support import Clients, NotYet, Stage, expect, require
+from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AlterConfigOpType, ConfigEntry,
+                                   ConfigResource, NewPartitions, ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism,
+                                   UserScramCredentialUpsertion)
+
+from compat.ecosystem.mirror import REMOTE_STORAGE
+from compat.ecosystem.stage import Clients, NotYet, Stage, expect, require
 
 JARS = Path(CACHE, "java", "jars")
 PASSWORD = os.urandom(12).hex()
@@ -222,8 +221,8 @@ def delete_offset(m, group, topic, partition):
 
 def start_registry(m):
     """Another Flotilla node stands in for the source's registry. Its ids have a gap, and a reference leads to a later name."""
-    port = harness.free_port()
-    others = ["--%s-port=%d" % (name, harness.free_port()) for name in ("kafka", "client", "peer", "amqp")]
+    port = free_port()
+    others = ["--%s-port=%d" % (name, free_port()) for name in ("kafka", "client", "peer", "amqp")]
     m.start("registry", [os.path.join(m.build, "flotillad"), "--listen-host=127.0.0.1", "--http-port=%d" % port, "--data-dir=%s/registry" % m.directory, *others])
     m.registry = "http://127.0.0.1:%d" % port
 
@@ -578,7 +577,7 @@ def check_consumers(m, seen):
 
 def start_kafka_with_scram(m):
     """Returns the URLs of a listener without TLS, whose sessions are short, of one with TLS, and of one that offers only SHA-256."""
-    ports = brokers.free_ports(2)
+    ports = free_ports(2)
     m.start_kafka({"listeners": "SHORT://127.0.0.1:%d,NARROW://127.0.0.1:%d" % tuple(ports), "listener.name.short.connections.max.reauth.ms": SESSION_S * 1000,
                    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_SSL,SHORT:SASL_PLAINTEXT,NARROW:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
                    "listener.name.sasl_plaintext.ssl.client.auth": "none", "sasl.enabled.mechanisms": ",".join(SCRAM),

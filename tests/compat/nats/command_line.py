@@ -13,13 +13,11 @@ import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-import nats_server
-from driver import FlotillaCluster, eventually
-from install import CACHE, TREE, NotInstalled, go_program
-from program import TIMEOUT_S, fails, has, passes, same
-from secure import Failure
+from compat.nats import nats_server
+from compat.nats.driver import FlotillaCluster, eventually
+from compat.program import TIMEOUT_S, fails, has, passes, same
+from compat.secure import Failure
+from support.install import CACHE, TREE, NotInstalled, go_program
 
 VERSION = "0.5.1"
 PROGRAM = os.path.join(CACHE, "natscli-" + VERSION, "nats")

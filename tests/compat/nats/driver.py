@@ -32,19 +32,20 @@ import contextlib
 import functools
 import json
 import os
-import time
 
-from harness import Cluster
-from install import CACHE, HERE, PYTHON, go, javac, maven, pip
-from program import numbers, until_timeout
-from secure import Failure
+from compat import program
+from compat.harness import Cluster
+from compat.program import numbers, until_timeout
+from compat.secure import Failure
+from support.install import CACHE, COMPAT, PYTHON, go, javac, maven, pip
+from support.wait import wait_for_result
 
 NATS_GO = "github.com/nats-io/nats.go", "v1.55.0"
 INSTALLERS = {"go": go(*NATS_GO, "go-nats", "nats"),
               "python": pip("nats-py", "nats.js"),
               "java": javac(maven("nats/pom.xml", "jars-nats", "jnats"), "nats/*.java", "jars-nats", "nats")}
 COMMANDS = {"go": [os.path.join(CACHE, "go-nats", "compat")],
-            "python": [PYTHON, os.path.join(HERE, "nats", "client.py")],
+            "python": [PYTHON, os.path.join(COMPAT, "nats", "client.py")],
             "java": ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp",
                      "{0}/jars-nats/*:{0}/nats".format(os.path.join(CACHE, "java")), "Client"]}
 
@@ -59,14 +60,7 @@ def parse_message(word):
 
 def eventually(action, is_expected=lambda _: True):
     """Repeats the action until it succeeds with an expected result, and returns that result."""
-    result = None
-    for _ in until_timeout(lambda: "the last result was %.600s" % (result,)):
-        try:
-            if is_expected(result := action()):
-                return result
-        except Failure as failure:
-            result = failure
-        time.sleep(0.1)
+    return wait_for_result(action, is_expected, ignore=Failure, timeout_s=program.TIMEOUT_S, interval_s=0.1, error=Failure)
 
 
 class FlotillaCluster(Cluster):

@@ -8,9 +8,9 @@ import tempfile
 import time
 import urllib.request
 
-from harness import free_port
-from install import CACHE, go_program
-from program import until_timeout
+from compat.program import until_timeout
+from support.install import CACHE, go_program
+from support.ports import free_port
 
 NEWEST = "2.15.2"
 ANNOUNCED = "2.10.29"  # The last release of the version that Flotilla reports.

@@ -6,10 +6,10 @@ import secrets
 import threading
 import time
 
-from driver import Connection, FlotillaCluster, Message, eventually
-from nats_server import NatsCluster
-from program import fails, numbers, same
-from secure import check
+from compat.nats.driver import Connection, FlotillaCluster, Message, eventually
+from compat.nats.nats_server import NatsCluster
+from compat.program import fails, numbers, same
+from compat.secure import check
 
 SECOND_NS = 10**9
 NODES = 1, 2, 3

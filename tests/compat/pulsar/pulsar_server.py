@@ -4,12 +4,12 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 import urllib.request
 
-from harness import free_port
-from install import CACHE, maven
-from secure import check
+from compat.secure import Failure, check
+from support.install import CACHE, maven
+from support.ports import free_port
+from support.wait import attempts
 
 install = maven("pulsar/server/pom.xml", "jars-pulsar-server", "pulsar-broker")
 START_TIMEOUT_S = 400
@@ -68,14 +68,14 @@ class PulsarServer:
             return response.read()
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while True:
+        def describe():
+            return "Pulsar did not start: " + open(os.path.join(self.directory, "log")).read()[-1500:]
+
+        for _ in attempts(describe, timeout_s=START_TIMEOUT_S, interval_s=1, error=Failure):
             with contextlib.suppress(OSError):
                 if b"public/default" in self.admin("GET", "namespaces/public"):
                     break
-            check(self.process.poll() is None and time.monotonic() < deadline,
-                  "Pulsar did not start: " + open(os.path.join(self.directory, "log")).read()[-1500:])
-            time.sleep(1)
+            check(self.process.poll() is None, describe())
         self.admin("PUT", "tenants/shop", '{"allowedClusters": ["standalone"]}')
         self.admin("PUT", "namespaces/shop/eu")
 

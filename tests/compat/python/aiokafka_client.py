@@ -6,7 +6,7 @@ import time
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
-from common import Record, main, python_settings
+from compat.python.common import Record, main, python_settings
 
 CONNECTION = python_settings()
 LOOP = asyncio.new_event_loop()

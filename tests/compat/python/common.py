@@ -22,6 +22,8 @@ import threading
 import time
 import traceback
 
+from support.wait import wait_until
+
 Record = collections.namedtuple("Record", "partition offset key value headers timestamp_ms")
 BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP"]
 PREFIX = os.environ.get("COMPAT_PREFIX", "compat")
@@ -170,8 +172,8 @@ class Suite:
                     members.append(MemberThread(self.client.member(topic, group, **how)))
                 while len(members) > size:
                     members.pop().close()
-                wait_for(lambda: sorted(m.assigned for m in members) == [6 // size] * size, 60,
-                         lambda: "assigned %r to %d members" % ([m.assigned for m in members], size))
+                wait_until(lambda: sorted(m.assigned for m in members) == [6 // size] * size,
+                           lambda: "assigned %r to %d members" % ([m.assigned for m in members], size), timeout_s=60, error=Failure)
         finally:
             for m in members:
                 m.close()
@@ -266,13 +268,6 @@ class MemberThread:
     def close(self):
         self.stopping = True
         self.thread.join(30)
-
-
-def wait_for(condition, seconds, describe):
-    end = time.time() + seconds
-    while not condition():
-        check(time.time() < end, describe())
-        time.sleep(0.05)
 
 
 def features(suite):

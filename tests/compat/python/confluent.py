@@ -3,10 +3,10 @@ import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AdminClient, NewTopic,
-                                   ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism,
-                                   UserScramCredentialDeletion, UserScramCredentialUpsertion)
+                                   ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism, UserScramCredentialDeletion,
+                                   UserScramCredentialUpsertion)
 
-from common import BOOTSTRAP, SECURITY, Record, main
+from compat.python.common import BOOTSTRAP, SECURITY, Record, main
 
 CONNECTION = {"bootstrap.servers": BOOTSTRAP, **SECURITY}
 

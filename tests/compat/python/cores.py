@@ -1,29 +1,25 @@
 """Checks the admin calls of kafka-python against nodes with several cores, each of which is a broker.
 
 The script starts a separate cluster of three nodes with two cores each."""
+import functools
 import os
 import shutil
 import sys
-import time
 import traceback
 
-sys.dont_write_bytecode = True
-sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from harness import Cluster
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition, errors
 from kafka.admin import ConfigResource, KafkaAdminClient
+
+from compat.harness import Cluster
+from support.wait import wait_for_value
 
 STRIDE = 100000
 NODES = [1, 2, 3]
 BROKERS = NODES + [STRIDE + node for node in NODES]
 
 
-def eventually(read, expected):
-    """For a read that follows a change, which another broker may not have applied yet."""
-    deadline = time.monotonic() + 60
-    while (found := read()) != expected:
-        assert time.monotonic() < deadline, f"{found} instead of {expected}"
-        time.sleep(0.1)
+# For a read that follows a change, which another broker may not have applied yet.
+eventually = functools.partial(wait_for_value, timeout_s=60, interval_s=0.1)
 
 
 def rejects(error, text, call, request):

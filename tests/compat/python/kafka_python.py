@@ -6,7 +6,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import (ACL, ACLFilter, ACLOperation, ACLPermissionType, ACLResourcePatternType, KafkaAdminClient, NewTopic,
                          ResourcePattern, ResourceType)
 
-from common import Record, main, python_settings
+from compat.python.common import Record, main, python_settings
 
 CONNECTION = python_settings()
 HAS_IDEMPOTENCE = "enable_idempotence" in KafkaProducer.DEFAULT_CONFIG

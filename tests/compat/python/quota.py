@@ -3,13 +3,14 @@
 The script starts a separate node with quotas."""
 import os
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
 
 from confluent_kafka import Producer
 from kafka import KafkaConsumer
+
+from support.tool import flotilla
 
 QUOTA = 1 << 20
 RECORDS, VALUE = 600, os.urandom(10000)
@@ -20,8 +21,7 @@ TOPIC = "metered"
 
 
 def local(command, directory, *more):
-    done = subprocess.run(["flotilla", "local", command, "--dir", directory, *more], check=True, stdout=subprocess.PIPE, text=True)
-    return done.stdout
+    return flotilla("local", command, "--dir", directory, *more)
 
 
 def start(directory):

@@ -13,8 +13,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, json_format, message_factory
 
-import schemas
-from install import NODE_MODULES
+from compat.registry import schemas
+from support.install import NODE_MODULES
 
 
 def order_class(revision):

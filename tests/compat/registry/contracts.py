@@ -8,8 +8,8 @@ import subprocess
 import requests
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-import schemas
-from install import CACHE
+from compat.registry import schemas
+from support.install import CACHE
 
 TIMEOUT_S = 60
 LONG_NAME = "quantity" * 25

@@ -12,8 +12,8 @@ import requests
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaRegistryError
 
-import schemas
-from clients import Node, Python
+from compat.registry import schemas
+from compat.registry.clients import Node, Python
 
 TIMEOUT_S = 60
 

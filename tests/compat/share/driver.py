@@ -18,8 +18,8 @@ The Java program also prepares and inspects the cluster for all clients:
     tool CLASS ARGUMENT...                            returns the output of one of Kafka's tools"""
 import contextlib
 
-from program import numbers, same, until_timeout
-from secure import check
+from compat.program import numbers, same, until_timeout
+from compat.secure import check
 
 
 class Consumer(contextlib.AbstractContextManager):

@@ -6,10 +6,10 @@ import subprocess
 import threading
 import time
 
-from driver import Consumer
-from install import HERE
-from program import Program, fails, has, numbers, same, until_timeout
-from secure import Failure, check
+from compat.program import Program, fails, has, numbers, same, until_timeout
+from compat.secure import check
+from compat.share.driver import Consumer
+from support.install import COMPAT
 
 LOCK_S = 15  # The shortest lock that Kafka allows by default.
 
@@ -338,7 +338,7 @@ def kill(case):
                 return
 
     # A consumer is connected to the coordinator and to each leader, so every node is killed as well.
-    kill_node = os.path.join(HERE, "kill_node")
+    kill_node = os.path.join(COMPAT, "kill_node")
     kills = [[kill_node, case.topic], [kill_node, "--coordinator", case.group],
              *(["flotilla", "local", "kill", node, "--dir", case.cluster.environment["COMPAT_CLUSTER"]] for node in "123")]
     with concurrent.futures.ThreadPoolExecutor() as threads, contextlib.ExitStack() as stack:

@@ -8,10 +8,8 @@ import subprocess
 import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-import harness
-import install
+from compat import harness
+from support import install
 
 try:
     import boto3

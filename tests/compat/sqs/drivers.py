@@ -9,7 +9,7 @@ import re
 import subprocess
 import tempfile
 
-from install import CACHE, NODE_MODULES, PYTHON, javac, maven, npm, pip
+from support.install import CACHE, NODE_MODULES, PYTHON, javac, maven, npm, pip
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLI_VENV = os.path.join(CACHE, "venv-awscli")  # The command line requires its own version of botocore.

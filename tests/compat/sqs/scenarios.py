@@ -6,7 +6,8 @@ import json
 import threading
 import time
 
-from drivers import Client, SqsError
+from compat.sqs.drivers import Client, SqsError
+from support.wait import wait_for_value
 
 TIMEOUT_S = 90
 
@@ -126,10 +127,8 @@ class Traffic:
 
     def await_rounds(self, count):
         """A round has three calls. Each gets the entire timeout, because the AWS command starts a process for it."""
-        before, deadline = dict(self.rounds), time.monotonic() + 3 * count * TIMEOUT_S
-        while stalled := [sqs.name for sqs in before if self.rounds[sqs] < before[sqs] + count]:
-            assert time.monotonic() < deadline, "no progress: %s" % stalled
-            time.sleep(0.05)
+        before = dict(self.rounds)
+        wait_for_value(lambda: [sqs.name for sqs in before if self.rounds[sqs] < before[sqs] + count], [], timeout_s=3 * count * TIMEOUT_S)
 
 
 def survive_kill(cluster, clients, kills_leader):

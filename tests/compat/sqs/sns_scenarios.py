@@ -8,8 +8,8 @@ import subprocess
 import threading
 import urllib.request
 
-from drivers import spring_command
-from scenarios import TIMEOUT_S, create, error_of, receive
+from compat.sqs.drivers import spring_command
+from compat.sqs.scenarios import TIMEOUT_S, create, error_of, receive
 
 
 def create_topic(aws, name, **attributes):

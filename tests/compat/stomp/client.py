@@ -5,13 +5,14 @@ import json
 import logging
 import os
 import queue
-import subprocess
 import sys
 import time
 import traceback
 import urllib.parse
 
 import stomp
+
+from support.tool import flotilla
 
 URL, *OTHER_URLS = map(urllib.parse.urlsplit, os.environ["STOMP_URL"].split(","))
 TIMEOUT_S = 60
@@ -102,10 +103,6 @@ def remains(destination, *bodies):
     client = filled(destination, "end")
     client.subscribe(destination, "rest")
     return client.expect(*bodies, "end")
-
-
-def flotilla(*words, **options):
-    return subprocess.run(["flotilla", *words], check=True, stdout=subprocess.PIPE, text=True, **options).stdout
 
 
 # ---- the same in ActiveMQ and Flotilla ----

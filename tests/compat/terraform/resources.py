@@ -3,13 +3,13 @@
 A resource has a `name`, the state that is `wanted`, and the methods create, read, update and delete. `read` returns the
 state that the provider would compare with the wanted one, or None if the provider would take the object for deleted."""
 import json
-import time
 import urllib.error
 import urllib.request
 from contextlib import closing
 from urllib.parse import quote, unquote
 
-import wire
+from differential import wire
+from support.wait import wait_until
 
 TIMEOUT_S = 120
 
@@ -91,10 +91,8 @@ class Topic:
         plan = [{"partition_index": p["partition_index"],
                  "replicas": list(dict.fromkeys(p["replica_nodes"] + brokers))[:self.replicas]} for p in self.partitions()]
         self.kafka.call("AlterPartitionReassignments", 0, topics=[{"name": self.name, "partitions": plan}])
-        deadline = time.monotonic() + TIMEOUT_S
-        while self.kafka.call("ListPartitionReassignments", 0, topics=None)["topics"]:
-            assert time.monotonic() < deadline, f"the moves of {self.name} do not end"
-            time.sleep(0.1)
+        wait_until(lambda: not self.kafka.call("ListPartitionReassignments", 0, topics=None)["topics"],
+                   f"the moves of {self.name} do not end", timeout_s=TIMEOUT_S, interval_s=0.1)
 
     def delete(self):
         self.kafka.call("DeleteTopics", 4, topic_names=[self.name], timeout_ms=TIMEOUT_S * 1000)

@@ -10,10 +10,10 @@ import socket
 import urllib.error
 import urllib.request
 
-from harness import free_port
-from install import CACHE, HERE, ZIPKIN, exclusive, needs, shell
-from secure import TIMEOUT_S, Process, wait_for
-from zipkin_server import Zipkin
+from compat.secure import TIMEOUT_S, Process, wait_until
+from compat.zipkin_server import Zipkin
+from support.install import CACHE, COMPAT, ZIPKIN, exclusive, needs, shell
+from support.ports import free_port
 
 JAEGER_VERSION = "1.75.0"
 COLLECTOR_VERSION = "0.139.0"  # This Jaeger is built on it, so the two programs share nearly all compiled packages.
@@ -33,7 +33,7 @@ def install():
     exporter = "github.com/open-telemetry/opentelemetry-collector-contrib/exporter/zipkinexporter"
     shutil.rmtree(PROGRAMS, ignore_errors=True)
     os.makedirs(PROGRAMS)
-    shutil.copy(os.path.join(HERE, "tracing", "collector.go"), PROGRAMS)
+    shutil.copy(os.path.join(COMPAT, "tracing", "collector.go"), PROGRAMS)
     # `go install` rejects Jaeger, because its module has a replace directive.
     for command in ("mod init collector", f"get {jaeger}@v{JAEGER_VERSION} {exporter}@v{COLLECTOR_VERSION}", "build " + jaeger, "build"):
         shell(["go", *command.split()], cwd=PROGRAMS, timeout=BUILD_TIMEOUT_S)
@@ -99,7 +99,7 @@ def zipkin():
     with contextlib.ExitStack() as stack:
         server = Zipkin(ZIPKIN, {})
         stack.callback(server.stop)
-        wait_for(lambda: listens(server.port), lambda: "Zipkin does not start")
+        wait_until(lambda: listens(server.port), lambda: "Zipkin does not start")
         api = f"http://127.0.0.1:{server.port}/api/v2"
         endpoint = stack.enter_context(collector("collector", {"zipkin": {"endpoint": api + "/spans"}}, {}))
         yield endpoint, lambda id: [convert(span) for span in get(f"{api}/trace/{id}") or []]

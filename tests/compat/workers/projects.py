@@ -10,8 +10,8 @@ import shutil
 import subprocess
 import tomllib
 
-from install import CACHE, TREE, needs, needs_release, shell
-from secure import check
+from compat.secure import check
+from support.install import CACHE, TREE, needs, needs_release, shell
 
 HERE = pathlib.Path(__file__).resolve().parent
 PYTHON_SOURCES = pathlib.Path(TREE, "client", "python")

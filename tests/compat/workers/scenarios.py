@@ -1,4 +1,4 @@
-"""The behavior that every worker library must have. Each scenario takes a support.Case."""
+"""The behavior that every worker library must have. Each scenario takes a case.Case."""
 import base64
 import collections
 import json
@@ -7,11 +7,11 @@ import signal
 import subprocess
 import time
 
-from harness import free_port
-from install import PYTHON, pip
-from program import has, same
-from secure import check
-from support import wait
+from compat.program import has, same
+from compat.secure import check
+from compat.workers.case import wait_until
+from support.install import PYTHON, pip
+from support.ports import free_port
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SCENARIOS = collections.defaultdict(list)  # By the kind of cluster that they need.
@@ -175,7 +175,7 @@ def exception_is_retried_and_reaches_the_dead_letter(case):
     worker = case.worker(queue)
     has(case.dead_error(queue), r"^\w*Error: card declined\n(?s:.*)driver\.")
     same([(job["attempt"], job["attempts_left"]) for job in worker.started(3)], [(1, 2), (2, 1), (3, 0)])
-    wait(lambda: "card declined" in case.cluster.flotilla("trace", "declined-1"), lambda: "the trace lacks the error")
+    wait_until(lambda: "card declined" in case.cluster.flotilla("trace", "declined-1"), lambda: "the trace lacks the error")
 
 
 @scenario(fast=True)
@@ -467,7 +467,7 @@ def amqp_clients(case):
 def survive(case, fault):
     """Calls fault() for node 1, the only one that the drivers are told about, under traffic. No job may be lost or repeated."""
     lease_s = 15
-    case.url = wait(lambda: sorted(set((case.api("GET", "/endpoints") or {"urls": []})["urls"]) - {case.driver_url})[1:], lambda: "a node is missing")[0]
+    case.url = wait_until(lambda: sorted(set((case.api("GET", "/endpoints") or {"urls": []})["urls"]) - {case.driver_url})[1:], lambda: "a node is missing")[0]
     topic = case.topic(partitions=3)
     queue, (gate, open_gate) = case.queue(topic=topic, lease="%ds" % lease_s), case.gate()
     caller, worker, sent, calls = case.caller(), case.worker(queue, concurrency=8), ["held"], []

@@ -8,8 +8,8 @@ import time
 import pika
 import pika.exceptions
 
-from lockstep.exemptions import Messages
-from lockstep.session import body_of, summary_of
+from differential.lockstep.exemptions import Messages
+from differential.lockstep.session import body_of, summary_of
 
 QUEUES = ("q0", "q1", "q2")
 EXCHANGES = ("x0", "x1")

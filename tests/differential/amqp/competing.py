@@ -7,8 +7,8 @@ import uuid
 import pika
 import pika.exceptions
 
-from lockstep.competing import ARRIVAL_TIMEOUT_S, NODES, QUIET_S, evenness
-from lockstep.exemptions import Messages
+from differential.lockstep.competing import ARRIVAL_TIMEOUT_S, NODES, QUIET_S, evenness
+from differential.lockstep.exemptions import Messages
 
 # Flotilla shares the prefetch of py-amqp, which is Celery's client, among the consumers of a channel.
 STYLES = {"classic": ("plain", "channel-wide", "py-amqp"), "quorum": ("plain", "py-amqp")}

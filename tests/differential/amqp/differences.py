@@ -1,5 +1,5 @@
 """The differences from RabbitMQ that the tests allow. The reference states those of the management API, and each KnownDifference."""
-from lockstep.exemptions import Exemption, KnownDifference
+from differential.lockstep.exemptions import Exemption, KnownDifference
 
 CONSUMER_COUNT = Exemption(r".*\.consumers", "A quorum queue's count of consumers leaves out cancelled ones and callers of basic.get.")
 REDELIVERED_DEAD_LETTER = Exemption(r".*\.(is_dead_letter_redelivered|dead_letter_delivery_count)",

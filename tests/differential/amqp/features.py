@@ -10,10 +10,10 @@ import uuid
 import pika
 import pika.exceptions
 
-import differences
-from client import describe_properties
-from lockstep.exemptions import Messages, differing
-from lockstep.sequences import without_name
+from differential.amqp import differences
+from differential.amqp.client import describe_properties
+from differential.lockstep.exemptions import Messages, differing
+from differential.lockstep.sequences import without_name
 
 STREAM = {"x-queue-type": "stream"}
 QUIET_S = 0.4

@@ -11,8 +11,9 @@ import uuid
 
 import pika
 
-import differences
-from lockstep.exemptions import Messages, differing
+from differential.amqp import differences
+from differential.lockstep.exemptions import Messages, differing
+from support.wait import wait_for_result
 
 TIMEOUT_S = 60
 # The members that tell the items of a list apart. The order of a list is not defined.
@@ -171,10 +172,8 @@ class Broker:
         channel = self.connection.channel()
         channel.basic_qos(prefetch_count=2)
         channel.basic_consume("plain", lambda *_: None, consumer_tag="tag", arguments={"x-priority": 1})
-        deadline = time.monotonic() + TIMEOUT_S
-        while not (consumers := self.call("GET", "consumers/{v}")["body"]) or not consumers[0]["channel_details"]:
-            assert time.monotonic() < deadline, "the management API does not show the consumer"
-            time.sleep(0.2)
+        consumers = wait_for_result(lambda: self.call("GET", "consumers/{v}")["body"], lambda found: found and found[0]["channel_details"],
+                                    "the management API does not show the consumer", timeout_s=TIMEOUT_S, interval_s=0.2)
         self.names["c"] = consumers[0]["channel_details"]["connection_name"]
         return responses
 

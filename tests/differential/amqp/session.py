@@ -3,11 +3,10 @@
 No step is left out because of a known difference. Session.explain names the one that a step has met."""
 import time
 
-import differences
-import effects
-from client import EXCHANGES, QUEUES, SIDE, Client, describe
-from lockstep.session import BaseSession
-from management import keyed, request
+from differential.amqp import differences, effects
+from differential.amqp.client import EXCHANGES, QUEUES, SIDE, Client, describe
+from differential.amqp.management import keyed, request
+from differential.lockstep.session import BaseSession
 
 COUNT = 4
 # No step races with a TTL. It is 0, or outlasts the sequence, or is short and ends within a step while its queue has no consumer.

@@ -1,7 +1,7 @@
 """Draws the steps for four clients, three queues, two exchanges and three policies."""
-from client import EXCHANGES, QUEUES
-from lockstep.session import BaseGenerator
-from session import COUNT, LONG_TTL_MS, NORMAL_PRIORITY, SHORT_TTL_MS
+from differential.amqp.client import EXCHANGES, QUEUES
+from differential.amqp.session import COUNT, LONG_TTL_MS, NORMAL_PRIORITY, SHORT_TTL_MS
+from differential.lockstep.session import BaseGenerator
 
 KEYS = ("a", "a.b", "b")
 PATTERNS = KEYS + ("a.*", "#")

@@ -7,8 +7,9 @@ import time
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from lockstep.exemptions import Messages
-from lockstep.session import BaseGenerator, BaseSession, body_of, summary_of
+from differential.lockstep.exemptions import Messages
+from differential.lockstep.session import BaseGenerator, BaseSession, body_of, summary_of
+from support.wait import wait_until
 
 PARTITIONS = range(2)
 LEVELS = ("read_committed", "read_uncommitted")
@@ -104,11 +105,8 @@ class Session(BaseSession):
         return has_markers and all(self.reached.get(key) == end for key, (_, end) in self.ranges.items())
 
     def observe(self):
-        deadline = time.monotonic() + TIMEOUT_S
-        while not self.has_caught_up():
-            if time.monotonic() > deadline:
-                raise TimeoutError("the consumers have reached %s of %s" % (self.reached, self.ranges))
-            time.sleep(0.05)
+        wait_until(self.has_caught_up, lambda: "the consumers have reached %s of %s" % (self.reached, self.ranges),
+                   timeout_s=TIMEOUT_S, error=TimeoutError)
         return dict(sorted(self.received.items()), ranges=list(self.ranges.values()))
 
     def end_step(self, flotilla):

@@ -9,10 +9,10 @@ import signal
 import sys
 from pathlib import Path
 
-import install
-from lockstep import faults
-from lockstep.exemptions import differing, is_published
-from lockstep.sequences import CAREFUL, FAST, WITH_FAULTS, Run, confirm, shrink
+from differential.lockstep import faults
+from differential.lockstep.exemptions import differing, is_published
+from differential.lockstep.sequences import CAREFUL, FAST, WITH_FAULTS, Run, confirm, shrink
+from support import install
 
 SKIPPED = 77
 EPILOG = """For each kind of difference, the test prints the shortest sequence that it can find. Exit status: 0 passed, 1 failed,

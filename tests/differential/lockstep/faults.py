@@ -7,7 +7,7 @@ import subprocess
 import threading
 import time
 
-import harness
+from compat import harness
 
 NODES = ("1", "2", "3")
 RECOVERY_S = 120

@@ -8,7 +8,7 @@ import time
 import traceback
 import uuid
 
-from lockstep.exemptions import Field, differing, messages_in
+from differential.lockstep.exemptions import Field, differing, messages_in
 
 # Neither broker reports that it has finished reacting to a step, and their states are also equal while both are late. So they
 # must be equal twice in a row, each time after a pause. An observation takes round trips, so a busy machine extends this wait.

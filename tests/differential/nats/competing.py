@@ -3,10 +3,10 @@ import contextlib
 import time
 import uuid
 
-from lockstep.competing import ARRIVAL_TIMEOUT_S, NODES, QUIET_S, evenness
-from lockstep.exemptions import Messages
-from raw_client import Client
-from steps import HOUR_NS
+from compat.nats.raw_client import Client
+from differential.lockstep.competing import ARRIVAL_TIMEOUT_S, NODES, QUIET_S, evenness
+from differential.lockstep.exemptions import Messages
+from differential.nats.steps import HOUR_NS
 
 
 class Workers(contextlib.ExitStack):

@@ -2,8 +2,8 @@
 
 Times, ids and the texts of errors are not compared. Where a consumer skips messages, its position may be any sequence of the gap,
 so the next matching message is compared."""
-from lockstep.exemptions import Exemption, KnownDifference
-from steps import HOUR_NS
+from differential.lockstep.exemptions import Exemption, KnownDifference
+from differential.nats.steps import HOUR_NS
 
 # Fields of a configuration that Flotilla rejects with an error that names them.
 REJECTED = ("mirror_direct", "placement", "first_seq")

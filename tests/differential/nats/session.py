@@ -7,11 +7,11 @@ import json
 import re
 import time
 
-import differences
-from lockstep.exemptions import Messages
-from lockstep.session import BaseSession, body_of, summary_of
-from raw_client import Client
-from steps import HOUR_NS, SHORT_NS
+from compat.nats.raw_client import Client
+from differential.lockstep.exemptions import Messages
+from differential.lockstep.session import BaseSession, body_of, summary_of
+from differential.nats import differences
+from differential.nats.steps import HOUR_NS, SHORT_NS
 
 VOLATILE = {"created", "ts", "time", "timestamp", "first_ts", "last_ts", "last_active", "opt_start_time", "ack_time", "id", "cluster", "Nats-Time-Stamp"}
 WRONG_LAST_SEQUENCE = 10071  # Clients parse the description of this error.

@@ -4,7 +4,7 @@
 Every duration is either an hour, and never ends, or so short that the step waits for its end."""
 import re
 
-from lockstep.session import BaseGenerator
+from differential.lockstep.session import BaseGenerator
 
 HOUR_NS = 3600 * 10**9
 SHORT_NS = 300 * 10**6

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from crc32c import crc32c
 
-from install import TREE
-from wire import decode_uvarint, encode_uvarint
+from differential.wire import decode_uvarint, encode_uvarint
+from support.install import TREE
 
 RESPONSE_S = 60
 CHECKSUM_MAGIC = b"\x0e\x01"

@@ -6,11 +6,11 @@ import io
 import itertools
 import time
 
-import differences
-from connection import RESPONSE_S, Connection, decode, encode, read_sized, sized
-from lockstep.exemptions import Messages
-from lockstep.session import BaseSession, body_of, summary_of
-from steps import SHORT_MS, TYPES
+from differential.lockstep.exemptions import Messages
+from differential.lockstep.session import BaseSession, body_of, summary_of
+from differential.pulsar import differences
+from differential.pulsar.connection import RESPONSE_S, Connection, decode, encode, read_sized, sized
+from differential.pulsar.steps import SHORT_MS, TYPES
 
 CONSUMER_BUSY, NOT_READY, PRODUCER_BUSY = 5, 6, 16
 PERMITS = 1_000_000

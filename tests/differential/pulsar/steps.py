@@ -1,5 +1,5 @@
 """Draws the steps for Pulsar. An `index` selects among the consumers or messages that exist then."""
-from lockstep.session import BaseGenerator
+from differential.lockstep.session import BaseGenerator
 
 TYPES = ("Exclusive", "Shared", "Failover", "Key_Shared")  # In the order of their numbers.
 SUBSCRIPTIONS = ("s1", "s2")

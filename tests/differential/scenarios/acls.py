@@ -1,5 +1,5 @@
 """Scenarios for CreateAcls, DescribeAcls and DeleteAcls."""
-from scenarios.common import by_position, scenario
+from differential.scenarios.common import by_position, scenario
 
 UNKNOWN, ANY = 0, 1  # In each of the four enums.
 TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN, USER = range(2, 8)

@@ -1,8 +1,7 @@
 """Scenarios for ApiVersions, Metadata, DescribeCluster, DescribeTopicPartitions, DescribeLogDirs,
 reassignments and ElectLeaders."""
-from scenarios.common import (INVALID_TOPIC_NAMES, UNKNOWN_TOPIC_ID, create_topic, describe_topics, produce_values,
-                              scenario)
-from session import wait_until
+from differential.scenarios.common import INVALID_TOPIC_NAMES, UNKNOWN_TOPIC_ID, create_topic, describe_topics, produce_values, scenario
+from differential.session import wait_until
 
 SOFTWARE = {"client_software_name": "differential", "client_software_version": "1.0"}
 

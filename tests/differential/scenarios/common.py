@@ -3,8 +3,8 @@ import collections
 import uuid
 from typing import Callable, NamedTuple
 
-from records import Record, batch
-from session import TOPIC_RESOURCE
+from differential.records import Record, batch
+from differential.session import TOPIC_RESOURCE
 
 INT32_MAX, INT64_MAX, INT64_MIN = 2**31 - 1, 2**63 - 1, -2**63
 UNKNOWN_TOPIC_ID = uuid.UUID(int=0xABCDEF)

@@ -1,11 +1,11 @@
 """Scenarios for topics with cleanup.policy=compact."""
 import time
 
-from records import CODECS, Record, batch, decode_batches
-from scenarios.common import (EARLIEST, LATEST, TIMEOUT_MS, create_topic, fetch, list_offset, produce, produce_request,
-                              scenario, topic_configs)
-from scenarios.producers import Producer
-from session import TOPIC_RESOURCE, wait_until
+from differential.records import CODECS, Record, batch, decode_batches
+from differential.scenarios.common import (EARLIEST, LATEST, TIMEOUT_MS, create_topic, fetch, list_offset, produce, produce_request,
+                                           scenario, topic_configs)
+from differential.scenarios.producers import Producer
+from differential.session import TOPIC_RESOURCE, wait_until
 
 SET, APPEND, SUBTRACT = 0, 2, 3
 POLICIES = ("compact", "compact,delete")

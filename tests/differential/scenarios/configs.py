@@ -1,6 +1,6 @@
 """Scenarios for DescribeConfigs, AlterConfigs and IncrementalAlterConfigs."""
-from scenarios.common import INT32_MAX, INT64_MAX, config_list, create_topic, scenario, topic_configs
-from session import BROKER_RESOURCE, TOPIC_RESOURCE
+from differential.scenarios.common import INT32_MAX, INT64_MAX, config_list, create_topic, scenario, topic_configs
+from differential.session import BROKER_RESOURCE, TOPIC_RESOURCE
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
 BROKER_LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE = 8, 16, 32

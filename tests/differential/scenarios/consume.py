@@ -1,7 +1,7 @@
 """Scenarios for Fetch, ListOffsets and OffsetForLeaderEpoch."""
-from records import TIMESTAMP_MS, Record, batch
-from scenarios.common import (INT32_MAX, INT64_MAX, LATEST, TIMEOUT_MS, Topic, create_topic, fetch_partition,
-                              fetch_request, leader_epoch, list_offsets_request, produce, produce_values, scenario)
+from differential.records import TIMESTAMP_MS, Record, batch
+from differential.scenarios.common import (INT32_MAX, INT64_MAX, LATEST, TIMEOUT_MS, Topic, create_topic, fetch_partition, fetch_request,
+                                           leader_epoch, list_offsets_request, produce, produce_values, scenario)
 
 
 @scenario("Fetch")

@@ -1,7 +1,7 @@
 """ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848), and the other requests about such groups."""
-from scenarios.common import commit, commit_request, create_topic, scenario
-from scenarios.members import SESSION_TIMEOUT_MS, Member, describe_group, stable_member
-from session import wait_until
+from differential.scenarios.common import commit, commit_request, create_topic, scenario
+from differential.scenarios.members import SESSION_TIMEOUT_MS, Member, describe_group, stable_member
+from differential.session import wait_until
 
 API = "ConsumerGroupHeartbeat"
 LEAVE, STEP_AWAY = -1, -2

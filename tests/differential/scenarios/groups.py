@@ -1,7 +1,6 @@
 """Scenarios for FindCoordinator, JoinGroup, SyncGroup, Heartbeat, LeaveGroup and the group admin APIs."""
-from scenarios.common import INT32_MAX, commit, committed_offsets, create_topic, scenario
-from scenarios.members import (UNUSUAL_GROUP_IDS, Member, begin_rebalance, describe_group, stable_member,
-                               subscription)
+from differential.scenarios.common import INT32_MAX, commit, committed_offsets, create_topic, scenario
+from differential.scenarios.members import UNUSUAL_GROUP_IDS, Member, begin_rebalance, describe_group, stable_member, subscription
 
 TRANSACTION_KEY, SHARE_KEY = 1, 2
 

@@ -1,8 +1,8 @@
 """Scenarios for what consumers see of open, committed and aborted transactions."""
-from records import TIMESTAMP_MS, Record, batch, decode_batches
-from scenarios.common import (EARLIEST, INT64_MAX, LATEST, commit, create_topic, fetch, fetch_partition, fetch_request,
-                              list_offsets_request, produce, scenario)
-from scenarios.producers import Producer
+from differential.records import TIMESTAMP_MS, Record, batch, decode_batches
+from differential.scenarios.common import (EARLIEST, INT64_MAX, LATEST, commit, create_topic, fetch, fetch_partition, fetch_request,
+                                           list_offsets_request, produce, scenario)
+from differential.scenarios.producers import Producer
 
 ISOLATION_LEVELS = {"read_uncommitted": 0, "read_committed": 1}
 MAX_TIMESTAMP = -3

@@ -1,5 +1,5 @@
 """A member of a classic consumer group, for scenarios that need a group in a particular state."""
-from session import wait_until
+from differential.session import wait_until
 
 SESSION_TIMEOUT_MS = 120_000  # No member expires during a scenario, however slow the machine is.
 MEMBER_ID_REQUIRED = 79

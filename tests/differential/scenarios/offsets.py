@@ -1,7 +1,6 @@
 """Scenarios for OffsetCommit, OffsetFetch and OffsetDelete."""
-from scenarios.common import (INT64_MAX, INT64_MIN, Topic, commit, commit_request, committed_offsets, create_topic,
-                              scenario)
-from scenarios.members import UNUSUAL_GROUP_IDS, Member, begin_rebalance, stable_member, subscription
+from differential.scenarios.common import INT64_MAX, INT64_MIN, Topic, commit, commit_request, committed_offsets, create_topic, scenario
+from differential.scenarios.members import UNUSUAL_GROUP_IDS, Member, begin_rebalance, stable_member, subscription
 
 
 def offset(value, **fields):

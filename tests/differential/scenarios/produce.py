@@ -1,9 +1,9 @@
 """Scenarios for Produce and InitProducerId."""
 import time
 
-from records import (CODECS, CONTROL, LOG_APPEND_TIME, TIMESTAMP_MS, TRANSACTIONAL, Record, batch, compress,
-                     decode_batches, encode_records)
-from scenarios.common import INT32_MAX, LATEST, Topic, create_topic, fetch, list_offset, produce_request, scenario
+from differential.records import (CODECS, CONTROL, LOG_APPEND_TIME, TIMESTAMP_MS, TRANSACTIONAL, Record, batch, compress, decode_batches,
+                                  encode_records)
+from differential.scenarios.common import INT32_MAX, LATEST, Topic, create_topic, fetch, list_offset, produce_request, scenario
 
 TWO_RECORDS = [Record(b"a"), Record(b"b", timestamp_delta=5)]
 HOUR_MS = 3_600_000

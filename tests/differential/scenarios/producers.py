@@ -1,7 +1,7 @@
 """A transactional producer, for scenarios that need a transaction in a particular state."""
-from records import TIMESTAMP_MS, TRANSACTIONAL, Record, batch
-from scenarios.common import produce_request
-from session import wait_until
+from differential.records import TIMESTAMP_MS, TRANSACTIONAL, Record, batch
+from differential.scenarios.common import produce_request
+from differential.session import wait_until
 
 CONCURRENT_TRANSACTIONS = 51
 LONG_TIMEOUT_MS = 600_000  # No such transaction times out during a scenario, however slow the machine is.

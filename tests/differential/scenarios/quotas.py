@@ -1,5 +1,5 @@
 """Scenarios for AlterClientQuotas and DescribeClientQuotas."""
-from scenarios.common import scenario
+from differential.scenarios.common import scenario
 
 PRODUCE, FETCH = "producer_byte_rate", "consumer_byte_rate"
 RATE = 1e12  # High enough that a default quota throttles no other scenario.

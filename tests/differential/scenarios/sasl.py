@@ -3,8 +3,8 @@ import base64
 import hashlib
 import hmac
 
-from scenarios.common import scenario
-from scenarios.users import PASSWORD, SHA_256, SHA_512, create_user
+from differential.scenarios.common import scenario
+from differential.scenarios.users import PASSWORD, SHA_256, SHA_512, create_user
 
 NONCE = "clientnonce0123456789"
 

@@ -2,10 +2,10 @@
 import base64
 import uuid
 
-from scenarios.common import Topic, commit, config_list, create_topic, produce_values, scenario
-from scenarios.configs import BROKER_LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE
-from scenarios.consumer_protocol import LEAVE, comparable
-from session import BROKER_RESOURCE, TOPIC_RESOURCE, wait_until
+from differential.scenarios.common import Topic, commit, config_list, create_topic, produce_values, scenario
+from differential.scenarios.configs import BROKER_LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE
+from differential.scenarios.consumer_protocol import LEAVE, comparable
+from differential.session import BROKER_RESOURCE, TOPIC_RESOURCE, wait_until
 
 ACCEPT, RELEASE, REJECT, RENEW = range(1, 5)
 OPEN, CLOSE = 0, -1

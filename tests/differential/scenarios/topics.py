@@ -1,8 +1,8 @@
 """Scenarios for CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords."""
-from scenarios.common import (EARLIEST, INT32_MAX, INT64_MAX, INVALID_TOPIC_NAMES, TIMEOUT_MS, UNKNOWN_TOPIC_ID, Topic,
-                              commit, committed_offsets, config_list, create_topic, describe_topics, fetch,
-                              list_offset, own_configs, produce_values, scenario, topic_configs)
-from session import TOPIC_RESOURCE
+from differential.scenarios.common import (EARLIEST, INT32_MAX, INT64_MAX, INVALID_TOPIC_NAMES, TIMEOUT_MS, UNKNOWN_TOPIC_ID, Topic, commit,
+                                           committed_offsets, config_list, create_topic, describe_topics, fetch, list_offset, own_configs,
+                                           produce_values, scenario, topic_configs)
+from differential.session import TOPIC_RESOURCE
 
 
 def without_default_configs(response):

@@ -1,8 +1,8 @@
 """Scenarios for the requests of a transactional producer, and for the APIs that inspect and abort transactions."""
-from records import Record, batch
-from scenarios.common import INT32_MAX, Topic, committed_offsets, create_topic, fetch, produce, produce_request, scenario
-from scenarios.members import stable_member
-from scenarios.producers import LONG_TIMEOUT_MS, Producer, error_codes, in_every_state
+from differential.records import Record, batch
+from differential.scenarios.common import INT32_MAX, Topic, committed_offsets, create_topic, fetch, produce, produce_request, scenario
+from differential.scenarios.members import stable_member
+from differential.scenarios.producers import LONG_TIMEOUT_MS, Producer, error_codes, in_every_state
 
 # ---- every request in every state ----
 

@@ -3,7 +3,7 @@ import hashlib
 import secrets
 from typing import NamedTuple
 
-from scenarios.common import scenario
+from differential.scenarios.common import scenario
 
 ITERATIONS = 4096
 PASSWORD, SALT = secrets.token_bytes(16), secrets.token_bytes(16)

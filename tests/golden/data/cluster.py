@@ -15,7 +15,7 @@ import urllib.parse
 from pathlib import Path
 from unittest import mock
 
-import protocol_client as native
+from support import protocol_client as native
 
 SOURCE = Path(__file__).resolve().parents[3]
 ADMIN, PASSWORD = "admin", "only for simulated nodes"

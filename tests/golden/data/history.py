@@ -8,8 +8,8 @@ import json
 import re
 import struct
 
-import protocol_client as native
-from cluster import ACCESS_KEY, ACCESS_SECRET, ADMIN, PASSWORD, PULSAR, SOURCE, basic
+from golden.data.cluster import ACCESS_KEY, ACCESS_SECRET, ADMIN, PASSWORD, PULSAR, SOURCE, basic
+from support import protocol_client as native
 
 HOUR_MS = 3600000
 WEBHOOK_SECRET = "whsec_" + "A" * 32

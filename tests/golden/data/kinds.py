@@ -3,7 +3,7 @@ import fnmatch
 import re
 from pathlib import Path
 
-from cluster import SOURCE
+from golden.data.cluster import SOURCE
 
 # observer.c reports the numbers of these enums.
 ENUMS = {"batch_control_type": "proto/batch.h", "batch_state_kind": "proto/batch.h", "batch_attribute": "proto/batch.h",

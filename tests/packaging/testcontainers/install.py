@@ -1,11 +1,8 @@
 #!/usr/bin/env python3
 """Installs Testcontainers and the clients that its tests use into build/compat. Exits with 77 (skipped) if it cannot."""
-import os
 import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat"))
-from install import NotInstalled, maven, pip
+from support.install import NotInstalled, maven, pip
 
 try:
     pip("confluent-kafka", "confluent_kafka")()

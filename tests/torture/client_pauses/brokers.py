@@ -9,11 +9,11 @@ import socket
 import struct
 import subprocess
 import threading
-import time
 from pathlib import Path
 
-import install
-import rabbitmq
+from compat.amqp import rabbitmq
+from support import install
+from support.wait import waiter
 
 NODES = (1, 2, 3)
 PORTS = {"kafka": 9092, "amqp": 5672, "nats": 4222, "native": 9192}
@@ -46,17 +46,8 @@ def isolate():
     return True
 
 
-def retry(attempt, what):
-    """Returns the first true result of attempt(). A cluster that is starting fails in many ways."""
-    deadline, failure = time.monotonic() + TIMEOUT_S, None
-    while time.monotonic() < deadline:
-        try:
-            if result := attempt():
-                return result
-        except Exception as error:
-            failure = error
-        sleep(0.5)
-    raise RuntimeError(f"timed out waiting for {what}") from failure
+# A cluster that is starting fails in many ways.
+wait_until = waiter(timeout_s=TIMEOUT_S, interval_s=0.5, ignore=Exception, error=RuntimeError, sleep=sleep)
 
 
 class Cluster(contextlib.ExitStack):
@@ -122,17 +113,17 @@ class Cluster(contextlib.ExitStack):
     def _create_topic(self, prefix, coordinator):
         from confluent_kafka.admin import AdminClient, NewTopic
         admin = AdminClient({"bootstrap.servers": self.servers("kafka"), "log_level": 0, "error_cb": lambda _: None})
-        retry(lambda: len(admin.list_topics(timeout=5).brokers) == len(NODES), "all brokers")
+        wait_until(lambda: len(admin.list_topics(timeout=5).brokers) == len(NODES), "all brokers")
         name = next(name for name in (f"{prefix}-{n}" for n in range(100))
-                    if retry(lambda: self._find_coordinator(name), "a coordinator") == coordinator)
+                    if wait_until(lambda: self._find_coordinator(name), "a coordinator") == coordinator)
         admin.create_topics([NewTopic(name, len(NODES), replica_assignment=[list(NODES[i:] + NODES[:i]) for i in range(len(NODES))])])[name].result()
-        retry(lambda: sorted(p.leader for p in admin.list_topics(timeout=5).topics[name].partitions.values()) == list(NODES), "a leader on each node")
+        wait_until(lambda: sorted(p.leader for p in admin.list_topics(timeout=5).topics[name].partitions.values()) == list(NODES), "a leader on each node")
         return name
 
     def create_lane(self, protocol, name, node):
         """Declares a queue. RabbitMQ makes the node of the connection its leader."""
         import pika
-        with retry(lambda: pika.BlockingConnection(pika.ConnectionParameters(self.hosts[node])), "AMQP") as connection:
+        with wait_until(lambda: pika.BlockingConnection(pika.ConnectionParameters(self.hosts[node])), "AMQP") as connection:
             connection.channel().queue_declare(name, durable=True, arguments={"x-queue-type": "quorum"})
 
 

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 from typing import Callable, NamedTuple
 
-import install
+from support import install
 
 DRIVERS = Path(__file__).resolve().with_name("drivers")
 LANES = range(3)
@@ -37,7 +37,7 @@ def _python(protocol, package, module, driver, **more):
 def _java(protocol, project, jars, artifact, main):
     classes = "pauses-" + protocol
     path = os.pathsep.join(os.path.join(install.CACHE, "java", part) for part in (jars + "/*", classes))
-    return Library(protocol, install.javac(install.maven(project, jars, artifact), os.path.relpath(DRIVERS / f"{main}.java", install.HERE), jars, classes),
+    return Library(protocol, install.javac(install.maven(project, jars, artifact), os.path.relpath(DRIVERS / f"{main}.java", install.COMPAT), jars, classes),
                    ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", path, main])
 
 

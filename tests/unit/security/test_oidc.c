@@ -1,4 +1,4 @@
-/* Tests the checks of OpenID Connect that an honest provider never triggers. cluster/console_login runs the
+/* Tests the checks of OpenID Connect that an honest provider never triggers. cluster/console/login runs the
  * whole flow. */
 #include "node/security/oidc.h"
 #include "node/security/jwt.h"

@@ -1,4 +1,4 @@
-/* Tests the pure parts of webhooks and stored results. The simulator and cluster/webhooks test the rest. */
+/* Tests the pure parts of webhooks and stored results. The simulator and cluster/queues/webhooks test the rest. */
 #include "node/service/requests/ticket.h"
 #include "node/service/webhooks/mapping.h"
 #include "proto/reserved_headers.h"

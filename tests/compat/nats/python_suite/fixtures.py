@@ -9,7 +9,7 @@ import unittest.mock  # The suite uses it without an import.
 import nats.aio.client
 import pytest
 
-from raw_client import Client
+from compat.nats.raw_client import Client
 
 LINES = pathlib.Path(__file__).with_name("exclusions.txt").read_text().splitlines()
 EXCLUDED = {line.split()[0] for line in LINES if line and not line.startswith("#")}

@@ -25,9 +25,9 @@ static const struct {
     {"/console/", {0}, 404},
     {"/auth/", {0}, 404}, /* unit/frontend/access/sessions checks the paths below it. */
     {"/openapi.json", {0}, 200},
-    {"/v1/", {0}, 503}, /* The API is not started here. cluster/http_api checks the rights of its operations. */
+    {"/v1/", {0}, 503}, /* The API is not started here. cluster/http/api checks the rights of its operations. */
     {"/metrics", CLUSTER(MONITOR), 200},
-    {"/crl/", {0}, 404}, /* This node has no CRL. tests/cluster/test_revocation.py fetches one. */
+    {"/crl/", {0}, 404}, /* This node has no CRL. tests/cluster/security/test_revocation.py fetches one. */
 };
 /* clang-format on */
 

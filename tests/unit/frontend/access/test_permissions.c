@@ -145,7 +145,7 @@ static const struct rule_row native_rows[] = {
     {CALL("cancelDecommission", "{'node': 1}"), {CLUSTER(OPERATE)}},
     {CALL("removeDeadNode", "{'node': 1}"), {CLUSTER(OPERATE)}, .result = ERR_UNSAFE},
     {FRAME_RECOVER, "", {CLUSTER(ALTER)}},
-    {CALL("getTrace", "{'id': 'none'}"), LOGIN_ONLY}, /* cluster/trace checks what the result omits. */
+    {CALL("getTrace", "{'id': 'none'}"), LOGIN_ONLY}, /* cluster/monitoring/trace checks what the result omits. */
     {CALL("upgradeCluster", "{'dry_run': true}"), {CLUSTER(OPERATE)}},
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(OPERATE)}},
     {CALL("createUser", "{'name': '$GROUP', 'password': 'any horse'}"), {CLUSTER(ALTER)}},

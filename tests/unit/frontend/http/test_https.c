@@ -1,4 +1,4 @@
-/* Tests what an HTTPS handler learns about the client. tests/cluster/test_tls.py covers the TLS policy. */
+/* Tests what an HTTPS handler learns about the client. tests/cluster/security/test_tls.py covers the TLS policy. */
 #include "node/app/frontends.h"
 #include "node/env/linux/production.h"
 #include "node/frontend/common/http/http.h"

@@ -1,5 +1,5 @@
 /* Tests the native requests for queues frame by frame, including those that libflotilla never sends. The
- * clock is simulated. tests/cluster/test_queues.c covers ordinary use. */
+ * clock is simulated. tests/cluster/queues/test_queues.c covers ordinary use. */
 #include "node/app/node_internal.h"
 #include "node/env/limit_usage.h"
 #include "node/frontend/native/dispatch.h"
