@@ -62,6 +62,7 @@ def is_tool_wrapper(function):
     return any("flotilla'" in command and "*" + function.args.vararg.arg in command for command in commands)
 
 
+@functools.cache
 def names_in(path):
     """Returns the names that a module defines or imports in any scope."""
     nodes = list(ast.walk(parse(path)))

@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import itertools
 import json
+import math
 import os
 import random
 import re
@@ -22,7 +23,7 @@ from typing import NamedTuple
 from support import install, s3_server
 from support.cluster import STABLE_LEADERS, Cluster
 from support.namespaces import enter_namespaces
-from support.wait import wait_until
+from support.wait import attempts, wait_until
 
 SKIPPED, PATIENCE_S, MIB = 77, 240, 1 << 20
 NODES, PARTITIONS, DISK_BYTES, LOCAL_RETENTION_BYTES = (1, 2, 3), 3, 256 * MIB, 16 * MIB
@@ -73,13 +74,12 @@ class Client(contextlib.AbstractContextManager):
         def progress():
             return len(self.records) + len(self.committed)
 
-        while True:
+        for _ in attempts(timeout_s=math.inf):
             is_running, before = self.parser.is_alive(), progress()
             if condition():
                 return
             assert is_running, f"{self.name} has ended:\n" + open(self.log).read()[-3000:]
             wait_until(lambda: condition() or progress() != before or not self.parser.is_alive(), timeout_s=PATIENCE_S)
-            time.sleep(0.05)
 
     def write_up_to(self, total_bytes):
         print(total_bytes, file=self.process.stdin, flush=True)

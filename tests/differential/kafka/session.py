@@ -2,14 +2,13 @@
 
 The clients connect to the leaders, so they lose their connections with every fault, and must hide that."""
 import collections
-import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from differential.lockstep.exemptions import Messages
 from differential.lockstep.session import BaseGenerator, BaseSession, body_of, summary_of
-from support.wait import wait_until
+from support.wait import attempts, wait_until
 
 PARTITIONS = range(2)
 LEVELS = ("read_committed", "read_uncommitted")
@@ -55,14 +54,14 @@ class Generator(BaseGenerator):
 
 def repeat(call):
     """Repeats a call for which the library leaves that to the application."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while True:
+    last = None
+    for _ in attempts(timeout_s=TIMEOUT_S, error=lambda _: last):
         try:
             return call()
         except KafkaException as error:
-            if error.args[0].fatal() or error.args[0].txn_requires_abort() or time.monotonic() > deadline:
+            if error.args[0].fatal() or error.args[0].txn_requires_abort():
                 raise
-            time.sleep(0.05)
+            last = error
 
 
 def checked(partitions):

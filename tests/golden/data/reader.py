@@ -2,11 +2,10 @@
 import json
 import re
 
-from sets import VOLATILE, content_of
-
 from golden.data import kinds
 from golden.data.cluster import Cluster, Failure
 from golden.data.history import ask
+from golden.data.sets import VOLATILE, content_of
 
 # A node may overwrite or remove these files once it has read them. It may only append to the others.
 REPLACED = re.compile(r"/(addresses|clean|journal|journal\.copy|[^/]*\.wal|[^/]*\.wal\.region|restore/.*)$")

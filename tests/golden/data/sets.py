@@ -11,7 +11,7 @@ import json
 import re
 import tarfile
 
-from cluster import leaves
+from golden.data.cluster import leaves
 
 SETTLE_MS = 5000
 # These values describe the process or the moment, and not what is stored. Keep each pattern narrow: it applies to all results.

@@ -4,11 +4,10 @@ import hashlib
 import hmac
 import re
 
-from sets import SETTLE_MS, Case, content_of
-
 from golden.data import history
 from golden.data.cluster import ADMIN, PASSWORD, Cluster, Failure
 from golden.data.history import ask, call, probe
+from golden.data.sets import SETTLE_MS, Case, content_of
 
 SEED = 1
 FLAGS = ["--data-dir=/data", "--cluster-id=golden", "--insecure=true", "--listen-host=0.0.0.0", "--memory-bytes=4GiB",
