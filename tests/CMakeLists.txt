@@ -98,7 +98,7 @@ function(drop_omitted_protocols relative_paths)
   set(${relative_paths} ${${relative_paths}} PARENT_SCOPE)
 endfunction()
 
-# Real clients and other brokers, which the tests download on their first run. docs/internals/testing.md describes each test.
+# Real clients and other brokers, which the tests download on their first run. README.md describes each test.
 function(client_test name script)
   test(${name} LONG NEEDS ${PROGRAMS} COMMAND ${script} --build ${BUILD} ${ARGN})
 endfunction()

@@ -113,7 +113,7 @@ test(cluster/load/many_partitions_sample NEEDS ${PROGRAMS}
      COMMAND load/test_many_partitions.py ${BUILD} --partitions 600 --file-limit 256)
 test(cluster/monitoring/trace_sample NEEDS ${PROGRAMS}
      COMMAND monitoring/test_trace.py ${BUILD} test_three_nodes test_only_readable_messages_are_shown)
-function(sample name case)
+function(sample subject name case)
   test(cluster/${subject}/${name}_sample NEEDS ${PROGRAMS} ${PRELOADED} COMMAND cluster_${name})
   set_property(TEST cluster/${subject}/${name}_sample APPEND PROPERTY ENVIRONMENT ONLY_TEST=${case})
   # cmocka succeeds if the filter matches nothing, for example after the case was renamed.

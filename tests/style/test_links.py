@@ -14,23 +14,16 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from support import ROOT
+from support.sources import SOURCE_DIRECTORIES, project_files
+
 CONSOLE = ROOT / "client/console"
-SOURCE_DIRECTORIES = ("client", "docker", "docs", "node", "packaging", "proto", "tests")
 
 LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$", re.M)
 SOURCE_PATH = re.compile(r"`((?:%s)/[a-z0-9_./-]*|[a-z0-9_][a-z0-9_./-]*\.(?:c|h|def|proto|py|sh|cmake))`"
                          % "|".join(SOURCE_DIRECTORIES))
 DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|manualLink\('|[\"'](?=(?:how-to|queues|reference|tutorials)/))(\w[\w./-]*\.md)(?:#([\w-]+))?")
 DECISIONS = re.compile(r"\b[Dd]ecisions?[\s*#/]+(\d+(?:(?:,|,? and)[\s*#/]+\d+)*)\b")
-
-
-def project_files():
-    """Returns the paths of the project's files, relative to its root."""
-    paths = [path for path in ROOT.iterdir() if not path.name.startswith(".")]
-    for directory in SOURCE_DIRECTORIES:
-        paths += (path for path in (ROOT / directory).rglob("*") if "node_modules" not in path.parts)
-    return sorted(path.relative_to(ROOT) for path in paths if path.is_file() and "corpus" not in path.parts)
 
 
 def prose(path):
