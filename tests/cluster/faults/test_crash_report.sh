@@ -3,8 +3,8 @@
 set -euo pipefail
 build=$1
 export PATH=$build:$PATH
-support=$(realpath "$(dirname "$0")/support")
-base=$("$support/../ports.py")
+support=$(realpath "$(dirname "$0")/../support")
+base=$(python3 -m support.ports)
 directory=$(mktemp -d)
 cd "$directory"
 ulimit -c 0

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs `flotilla drill` against three hosts in network namespaces, while a node is killed and a cable is pulled.
 set -euo pipefail
-. "$(dirname "$0")/support/three_hosts.sh"
+. "$(dirname "$0")/../support/three_hosts.sh"
 
 ip netns exec h8 flotilla drill --bootstrap "$(address 1),$(address 2),$(address 3)" --min-pause 5ms --json >result 2>drill.err &
 drill=$!

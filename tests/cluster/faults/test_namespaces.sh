@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests network partitions with three nodes and two clients, each in a separate network namespace.
 set -euo pipefail
-. "$(dirname "$0")/support/three_hosts.sh"
+. "$(dirname "$0")/../support/three_hosts.sh"
 
 column() { client topic describe orders --timeout 5s 2>/dev/null | awk -v column="$1" '$1 == "0" { print $column }'; }
 leader() { column 2; }

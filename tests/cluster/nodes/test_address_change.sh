@@ -2,9 +2,9 @@
 # Moves nodes to other peer ports as docs/how-to/nodes.md describes it, and starts processes that the
 # cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
-source "$(dirname "$0")/support/nodes.sh"
+source "$(dirname "$0")/../support/nodes.sh"
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/ports.py")
+base=$(python3 -m support.ports)
 directory=$(mktemp -d)
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config

@@ -2,10 +2,10 @@
 # Tests nodes with IPv6 addresses, and a node that advertises an address on which it does not listen. Skipped
 # (77) without IPv6.
 set -euo pipefail
-source "$(dirname "$0")/support/nodes.sh"
+source "$(dirname "$0")/../support/nodes.sh"
 export PATH=$1:$PATH
 grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
-base=$("$(dirname "$0")/ports.py")
+base=$(python3 -m support.ports)
 directory=$(mktemp -d)
 declare -A pids
 trap 'status=$?; kill_nodes "${pids[@]}" || status=1; rm -rf "$directory"; exit $status' EXIT

@@ -2,9 +2,9 @@
 # Tests `flotilla init`, `flotilla cert` and `flotilla local start --secure`: the files that they write, and that the
 # commands which `init` prints start a cluster that admits only its administrator.
 set -euo pipefail
-source "$(dirname "$0")/support/nodes.sh"
+source "$(dirname "$0")/../support/nodes.sh"
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/ports.py")
+base=$(python3 -m support.ports)
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory

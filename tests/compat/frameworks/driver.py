@@ -9,8 +9,7 @@ A handler prints "received JSON" with `handler`, `id` and `headers` for each att
 import collections
 import json
 
-from compat import program
-from compat.program import numbers, same
+from compat.program import TIMEOUT_S, numbers, same
 from compat.secure import Failure
 from support.wait import wait_until
 
@@ -49,7 +48,7 @@ class Application:
 
     def wait_until(self, condition, describe):
         wait_until(condition, lambda: "%s: %s" % (describe(), self.program.messages()[-600:]),
-                   timeout_s=program.TIMEOUT_S, interval_s=0.1, error=Failure)
+                   timeout_s=TIMEOUT_S, interval_s=0.1, error=Failure)
 
     def expect(self, ids, **attempts):
         """Waits until each message has had exactly so many attempts in each group, and none elsewhere. Returns the deliveries.

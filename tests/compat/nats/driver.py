@@ -33,9 +33,8 @@ import functools
 import json
 import os
 
-from compat import program
 from compat.harness import Cluster
-from compat.program import numbers, until_timeout
+from compat.program import TIMEOUT_S, numbers, until_timeout
 from compat.secure import Failure
 from support.install import CACHE, COMPAT, PYTHON, go, javac, maven, pip
 from support.wait import wait_for_result
@@ -60,7 +59,7 @@ def parse_message(word):
 
 def eventually(action, is_expected=lambda _: True):
     """Repeats the action until it succeeds with an expected result, and returns that result."""
-    return wait_for_result(action, is_expected, ignore=Failure, timeout_s=program.TIMEOUT_S, interval_s=0.1, error=Failure)
+    return wait_for_result(action, is_expected, ignore=Failure, timeout_s=TIMEOUT_S, interval_s=0.1, error=Failure)
 
 
 class FlotillaCluster(Cluster):

@@ -16,15 +16,14 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from compat import program
-from compat.program import same
+from compat.program import TIMEOUT_S, same
 from compat.secure import Failure, check
 from support.wait import waiter
 
 numbers = itertools.count()
 
 
-wait_until = waiter(timeout_s=program.TIMEOUT_S, error=Failure)
+wait_until = waiter(timeout_s=TIMEOUT_S, error=Failure)
 
 
 class Driver:
